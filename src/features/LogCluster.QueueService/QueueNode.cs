@@ -26,7 +26,7 @@ public sealed class QueueNode : ILinkReceiver
     private const int MaintenanceIntervalMs = 1_000;
     private const int MaintenancePauseMsMax = 10_000;
 
-    /// <summary>How long a stop waits until the acknowledgements of its clients are stored.</summary>
+    /// <summary>How long shutdown waits for client acknowledgements to be stored.</summary>
     private const int DrainMsMax = 3_000;
 
     private readonly AmqpContext _node;
@@ -65,7 +65,9 @@ public sealed class QueueNode : ILinkReceiver
     /// <inheritdoc cref="TopologyCache.Outage"/>
     public string? Outage => _frontend.Topology.Outage;
 
-    /// <summary>Null while this node does not know the topology. A queue that no longer exists has no settings.</summary>
+    /// <summary>
+    /// Returns a queue's declaration, or null while this node does not know the topology. A deleted queue gets default settings.
+    /// </summary>
     public QueueDeclaration? DeclarationOf(string queueId)
     {
         var hasLease = _frontend.Topology.HasLease;
@@ -73,7 +75,7 @@ public sealed class QueueNode : ILinkReceiver
         return declaration ?? (hasLease ? new(MessageFormat.Published) : null);
     }
 
-    /// <summary>Follows the metadata, after the partitions have. One call at a time.</summary>
+    /// <summary>Applies a metadata image, after the partitions have applied it. One call at a time.</summary>
     /// <param name="touched">The topics that have changed since the last call.</param>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
@@ -97,14 +99,14 @@ public sealed class QueueNode : ILinkReceiver
         _cleaner.Start();
     }
 
-    /// <summary>A log was created that could not be created before.</summary>
+    /// <summary>Refreshes the topology leadership after a log whose creation had failed becomes available.</summary>
     public void OnLogRecovered() => _leadership.Refresh();
 
-    /// <summary>Takes a frame of another node's AMQP part. False if that node must begin a new stream.</summary>
+    /// <summary>Processes a link frame from another node. Returns false if that node must begin a new stream.</summary>
     public bool Receive(ReadOnlyMemory<byte> frame) => _links.Receive(frame);
 
     /// <summary>
-    /// Sends the clients to other nodes, waits a moment for their channels to close, and has the queues store where they are.
+    /// Disconnects clients for shutdown, waits briefly for their channels to close, and makes the queues store their progress.
     /// </summary>
     public async Task DrainAsync()
     {
@@ -217,13 +219,13 @@ public sealed class QueueNode : ILinkReceiver
         _frontend.Writers.Forget(id);
     }
 
-    /// <summary>The way in for the clients of a protocol; null if the node cannot serve them now.</summary>
+    /// <summary>Returns the entry point for a protocol's clients, or null if the node cannot serve them now.</summary>
     internal async Task<QueueFrontend?> OpenFrontendAsync() =>
         await _node.TopologyTopic.FindOrCreateAsync() is null || _isDraining ? null : _frontend;
 
     /// <summary>
-    /// Runs some work over all queues after each change that may concern them, and until it returns true. Clients cause changes all the
-    /// time, so it rests for a millisecond for each topic, unless a broker comes or goes.
+    /// Runs a maintenance pass after each relevant change, until it returns true. Changes are frequent, so it pauses between passes for one
+    /// millisecond per topic, unless the brokers have changed.
     /// </summary>
     private async Task RepeatAsync(Func<Task<bool>> work)
     {
@@ -249,7 +251,9 @@ public sealed class QueueNode : ILinkReceiver
         return Task.FromResult(true);
     }
 
-    /// <summary>The declaration of an exclusive queue may take effect after its connection has given it up, and has ended.</summary>
+    /// <summary>
+    /// Deletes orphaned exclusive queues, whose declaration can take effect after the connection has closed, and cleans up the topology.
+    /// </summary>
     private async Task<bool> TidyAsync()
     {
         var orphans = _frontend.Topology.Queues.FindAll(queue =>

@@ -9,9 +9,9 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// The tie between a channel and the leader of one partition of a queue; see <see cref="QueueConsumers"/> for the other end. It begins a
-/// new epoch whenever its consumers change or messages may have been lost, and drops the reports of earlier epochs. So a change of the
-/// leader is only a pause for the client. The links call it on any thread, and all else runs on the strand.
+/// Connects a channel to the leader of one queue partition; <see cref="QueueConsumers"/> is the leader's side. It starts a new epoch
+/// whenever its consumers change or messages may have been lost, and drops reports of earlier epochs, so a failover only pauses the client.
+/// Link callbacks run on any thread, and everything else on the strand.
 /// </summary>
 internal sealed class Attachment : ILinkReceiver
 {
@@ -23,7 +23,7 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>The settlements that no leader has stored yet, by the serial number of their update.</summary>
     private readonly Queue<(long Serial, List<QueueUpdate.SettledMessage> Settled)> _unstored = new();
 
-    /// <summary>The update that this turn gathers.</summary>
+    /// <summary>The update being built in this turn.</summary>
     private QueueUpdate? _next;
     private volatile int _leader = NodeId.None.Value;
     private volatile int _epoch;
@@ -57,25 +57,25 @@ internal sealed class Attachment : ILinkReceiver
 
     public Uuid Id => _id;
 
-    /// <summary>By the id of the consumer.</summary>
+    /// <summary>The feeds, keyed by consumer id.</summary>
     public SortedDictionary<int, Feed> Feeds { get; } = [];
 
-    /// <summary>Its queue is deleted, or its channel closed.</summary>
+    /// <summary>Whether the queue was deleted or the channel closed.</summary>
     public bool HasEnded => _phase == Phase.Ended;
 
-    /// <summary>The leader knows its consumers, or there is nothing to know any more.</summary>
+    /// <summary>Whether the leader has registered the consumers, or the attachment has ended.</summary>
     public bool IsKnown => _phase is Phase.Attached or Phase.Ended;
 
-    /// <summary>The same, and all its settlements are stored.</summary>
+    /// <summary>Whether the leader has registered the consumers and stored all settlements, or the attachment has ended.</summary>
     public bool IsStored => HasEnded || (IsKnown && _unstored.Count == 0 && _next is null);
 
-    /// <summary>True until the leader has responded to a basic.get.</summary>
+    /// <summary>Whether a basic.get is waiting for the leader's response.</summary>
     public bool WantsOne { get; private set; }
 
-    /// <summary>Its last report has found no room in the <see cref="OutboundLimiter"/>, so it must ask for no messages.</summary>
+    /// <summary>Whether the <see cref="OutboundLimiter"/> rejected the last report. No messages may be requested meanwhile.</summary>
     public bool WaitsForRoom { get; private set; }
 
-    /// <summary>The reports in a row that have found no room.</summary>
+    /// <summary>The number of consecutive reports rejected for lack of memory.</summary>
     public int RefusalCount { get; private set; }
 
     private QueueUpdate Next
@@ -113,12 +113,12 @@ internal sealed class Attachment : ILinkReceiver
 
     public bool IsTo(Uuid queue, int partition) => Queue.Id == queue && _partition == partition;
 
-    /// <summary>A new leader waits for it, so it ends its pause between two attempts. From any thread.</summary>
+    /// <summary>Skips the retry backoff, because a new leader is waiting for this attachment. Thread-safe.</summary>
     public void RetryNow() => _channel.Post(() => (_retryPauseMs, _retryAtMs) = (0, long.MinValue));
 
     public void AskForOne() => (WantsOne, Next.WantsOne) = (true, !WaitsForRoom);
 
-    /// <summary>There is room again. The next turn asks for messages.</summary>
+    /// <summary>Resumes requesting messages in the next turn, once memory is available.</summary>
     public void Resume() =>
         _channel.Post(() =>
         {
@@ -126,7 +126,7 @@ internal sealed class Attachment : ILinkReceiver
             Renew();
         });
 
-    /// <summary>Begins a new epoch. The deliveries that the client has not got go back to the queue.</summary>
+    /// <summary>Starts a new epoch. Deliveries that have not reached the client are requeued.</summary>
     public void Renew()
     {
         if (HasEnded)
@@ -137,7 +137,7 @@ internal sealed class Attachment : ILinkReceiver
             _channel.Restart(feed);
     }
 
-    /// <summary>The channel closes, and waits for <see cref="IsStored"/>.</summary>
+    /// <summary>Starts detaching because the channel is closing. The channel then waits for <see cref="IsStored"/>.</summary>
     public void Leave()
     {
         _isLeaving = true;
@@ -154,7 +154,7 @@ internal sealed class Attachment : ILinkReceiver
         _session.QueueFrontend.Addresses.Remove(_id);
     }
 
-    /// <summary>Sends what the turn has gathered. False if it waits for a leader, and must be called again.</summary>
+    /// <summary>Sends the pending update. Returns false if it is waiting for a leader and must be called again.</summary>
     public bool TryFlush()
     {
         if (_phase == Phase.Detached && !TryBeginEpoch())
@@ -194,7 +194,9 @@ internal sealed class Attachment : ILinkReceiver
             OnReport(report);
         });
 
-    /// <summary>The next epoch gives the messages back, and has the leader repeat all else that the report has said.</summary>
+    /// <summary>
+    /// Drops a report for lack of memory. The next epoch requeues its messages and makes the leader resend its other content.
+    /// </summary>
     private void PostRefusal(int epoch, int bytes) =>
         _channel.Post(() =>
         {

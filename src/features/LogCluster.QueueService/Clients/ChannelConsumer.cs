@@ -5,7 +5,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>A consumer, as its channel knows it.</summary>
+/// <summary>The channel-side state of a consumer.</summary>
 /// <param name="prefetch">0 for no limit.</param>
 internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest request, int prefetch)
 {
@@ -22,15 +22,15 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
 
     public int Prefetch => prefetch;
 
-    /// <summary>It gets credit only once it is not new, so no delivery overtakes basic.consume-ok.</summary>
+    /// <summary>The lifecycle status. A new consumer gets no credit, so no delivery overtakes basic.consume-ok.</summary>
     public ConsumerStatus Status { get; set; } = ConsumerStatus.New;
 
     public int UnsettledCount { get; set; }
 
-    /// <summary>One for each partition of its queue.</summary>
+    /// <summary>The consumer's feeds, one per queue partition.</summary>
     public List<Feed> Feeds { get; } = [];
 
-    /// <summary>Its own limit for an acknowledgement; null if that of its queue counts.</summary>
+    /// <summary>The consumer's acknowledgement timeout; null to use the queue's.</summary>
     public long? TimeoutMs { get; } = request.Arguments.Find(TimeoutArgument)?.Integer;
 
     public SurveyResult.ConsumerFacts Facts =>
@@ -45,7 +45,7 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
             IsActive = Status == ConsumerStatus.Active || !new QueueArguments(queue.Arguments).HasSingleActiveConsumer,
         };
 
-    /// <summary>Only those with a meaning, since others could be large.</summary>
+    /// <summary>The recognized consumer arguments. Others are dropped, because they could be large.</summary>
     private FieldTable Arguments { get; } =
         FieldTable.Of(new[] { PriorityArgument, TimeoutArgument }.Select(request.Arguments.Find).OfType<Field>());
 
@@ -53,7 +53,7 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
 
     private bool IsExclusive { get; } = request.Exclusive;
 
-    /// <summary>Throws <see cref="AmqpException"/> unless the queue can have such a consumer.</summary>
+    /// <summary>Validates a consume request for a queue. Throws <see cref="AmqpException"/> if it is invalid.</summary>
     public static void Check(AmqpQueue queue, ConsumeRequest request, int partitionCount)
     {
         foreach (var argument in request.Arguments.Fields)
@@ -66,7 +66,7 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
             throw AmqpException.Precondition($"{queue} has several partitions, so no consumer can have it alone");
     }
 
-    /// <summary>Why a consumer cannot have this argument; null if it can.</summary>
+    /// <summary>Returns why a consumer argument is invalid, or null.</summary>
     private static string? FaultOf(Field argument) =>
         argument.Name switch
         {
@@ -86,14 +86,16 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
         };
 }
 
-/// <summary>The deliveries of one leader to one consumer. Both figures count from the start of the attachment's epoch.</summary>
+/// <summary>
+/// Tracks the deliveries and credit between one leader and one consumer, counted from the start of the attachment's epoch.
+/// </summary>
 internal sealed class Feed(ChannelConsumer consumer, Attachment attachment)
 {
     public ChannelConsumer Consumer => consumer;
 
     public Attachment Attachment => attachment;
 
-    /// <summary>The deliveries that have gone on to the client.</summary>
+    /// <summary>The deliveries forwarded to the client.</summary>
     public (long Count, long Bytes) Forwarded { get; set; }
 
     public (long Count, long Bytes) Granted { get; set; }

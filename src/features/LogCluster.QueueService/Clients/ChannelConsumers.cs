@@ -11,23 +11,24 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>
 /// The consuming half of a channel: consumers, prefetch, delivery tags and settlements.
 /// <para>
-/// Each leader gets credit for all the room that a consumer has. Several leaders may share that room, under a global prefetch or for a
-/// topic with several partitions. Deliveries that come too early then wait here, in the order of their arrival, so no leader starves. After
-/// a moment they go back to their queues, where other consumers can get them. Their leaders keep their places, and each in turn gets the
-/// next room alone.
+/// Each leader gets credit for a consumer's whole free prefetch. Several leaders may share that capacity, under a global prefetch or for a
+/// partitioned topic. Excess deliveries are buffered here in arrival order, so no leader starves. After a short time they are requeued for
+/// other consumers. Their leaders keep their order, and each in turn gets the next free capacity exclusively.
 /// </para>
 /// </summary>
 internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
 {
-    /// <summary>The room of a consumer without a prefetch. Its bytes limit it.</summary>
+    /// <summary>The message credit of a consumer without a prefetch limit. Byte credit still limits it.</summary>
     private const int UnlimitedRoom = 1 << 16;
 
-    /// <summary>A length limit spares so many messages for a busy consumer without a prefetch. RabbitMQ sends as many ahead.</summary>
+    /// <summary>
+    /// The number of messages exempt from a length limit for a busy consumer without prefetch. RabbitMQ sends as many ahead.
+    /// </summary>
     private const int UnlimitedReserve = 200;
 
     private const int EarlyMsMax = 500;
 
-    /// <summary>A leader has the room to itself for so long, because its queue may be empty by now.</summary>
+    /// <summary>How long one leader gets credit exclusively. The time is limited because its queue may be empty by now.</summary>
     private const int OfferMs = 100;
 
     /// <summary>How often consumers look for new partitions, in the topics that their queues do not own.</summary>
@@ -37,18 +38,18 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
 
     private readonly Dictionary<string, ChannelConsumer> _byTag = new(StringComparer.Ordinal);
 
-    /// <summary>By queue, and in the list by partition.</summary>
+    /// <summary>The attachments by queue id. Each list is indexed by partition.</summary>
     private readonly Dictionary<Uuid, List<Attachment>> _attachments = [];
 
     private readonly HashSet<Attachment> _touched = [];
     private readonly HashSet<ChannelConsumer> _needCredit = [];
     private readonly List<Arrival> _arrivals = [];
 
-    /// <summary>The feeds whose deliveries went back, in the order in which those had come.</summary>
+    /// <summary>The feeds whose buffered deliveries were requeued, in arrival order.</summary>
     private readonly List<Feed> _passedOver = [];
     private (Feed? Feed, long EndMs) _offer;
 
-    /// <summary>The part of the arrivals that counts in the session's <see cref="OutboundLimiter"/>.</summary>
+    /// <summary>The buffered delivery bytes currently charged to the session's <see cref="OutboundLimiter"/>.</summary>
     private long _countedBytes;
     private int _lastConsumerId;
     private ulong _lastTag;
@@ -56,12 +57,12 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     private int _globalPrefetch;
     private long _partitionCheckAtMs = long.MaxValue;
 
-    /// <summary>Whether the request for one message, which waits, wants no acknowledgement; null without such a request.</summary>
+    /// <summary>The no-ack flag of the pending basic.get; null if none is pending.</summary>
     private bool? _getNoAck;
 
     public UnsettledDeliveries Unsettled { get; } = new();
 
-    /// <summary>When it must be flushed without any other cause, on the monotonic clock.</summary>
+    /// <summary>The monotonic time of the next timer-driven flush.</summary>
     public long DueMs =>
         Math.Min(
             Math.Min(
@@ -71,12 +72,12 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             _needCredit.Count > 0 && session.ThrottledUntilMs > Node.MonotonicMs ? session.ThrottledUntilMs : long.MaxValue
         );
 
-    /// <summary>It waits for a leader, a time, or room in the output.</summary>
+    /// <summary>Whether work is waiting for a leader, a deadline or output buffer space.</summary>
     public bool HasWork => _touched.Count > 0 || _needCredit.Count > 0 || DueMs != long.MaxValue;
 
     public IEnumerable<ChannelConsumer> All => _byTag.Values;
 
-    /// <summary>That of the next consumer.</summary>
+    /// <summary>The prefetch count for new consumers.</summary>
     public int Prefetch => _prefetch;
 
     private AmqpContext Node => session.Node;
@@ -86,7 +87,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
 
     public bool Has(string tag) => _byTag.ContainsKey(tag);
 
-    /// <summary>As in RabbitMQ, a limit for each consumer counts for later ones, and ends the limit for the channel.</summary>
+    /// <summary>
+    /// Sets the prefetch count. As in RabbitMQ, a per-consumer limit applies to later consumers and clears the channel-wide limit.
+    /// </summary>
     public void SetPrefetch(int count, bool isGlobal)
     {
         _globalPrefetch = isGlobal ? count : 0;
@@ -120,7 +123,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         return WaitForLeadersAsync(consumer);
     }
 
-    /// <summary>Sends the first message of a queue. False if it has none.</summary>
+    /// <summary>Delivers the first message of a queue (basic.get). Returns false if the queue is empty.</summary>
     public async Task<bool> TryGetAsync(string queueName, bool noAck)
     {
         var queue = session.Readable(queueName);
@@ -154,7 +157,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         _needCredit.Add(consumer);
     }
 
-    /// <summary>Ends all consumers, requeues all that the client holds, and waits until that is stored.</summary>
+    /// <summary>Cancels all consumers, requeues all unacknowledged messages, and waits until that is stored.</summary>
     public async Task CloseAsync()
     {
         _byTag.Values.ToList().ForEach(Remove);
@@ -172,7 +175,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         }
     }
 
-    /// <summary>Forwards the deliveries that have room, and sends the new credit and the settlements to the leaders.</summary>
+    /// <summary>Forwards the deliveries that the prefetch allows, and sends new credit and settlements to the leaders.</summary>
     public void Flush()
     {
         Unsettled.CheckTimeouts(Node.MonotonicMs);
@@ -211,7 +214,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     /// <inheritdoc cref="IChannel.Post"/>
     public void Post(Action action) => channel.Post(action);
 
-    /// <summary>The attachment of a feed begins a new epoch.</summary>
+    /// <summary>Resets a feed's credit and buffered deliveries when its attachment starts a new epoch.</summary>
     public void Restart(Feed feed)
     {
         feed.Forwarded = feed.Granted = default;
@@ -237,7 +240,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         ForwardArrivals();
     }
 
-    /// <summary>Forgets a queue. The client may still settle its messages.</summary>
+    /// <summary>Cancels the consumers of a queue and detaches from it. The client may still settle its messages.</summary>
     public void OnDeleted(AmqpQueue queue)
     {
         if (!_attachments.Remove(queue.Id, out var attachments))
@@ -247,11 +250,11 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         session.CountObjects(-attachments.Count);
     }
 
-    /// <summary>Passes a message on with the next tag.</summary>
+    /// <summary>Delivers a message with the next delivery tag.</summary>
     public void Deliver(string consumerTag, bool isRedelivered, AmqpMessage message) =>
         channel.Deliver(consumerTag, ++_lastTag, isRedelivered, message);
 
-    /// <summary>Counts deliveries in the client's quota, and in the figures of the node.</summary>
+    /// <summary>Charges deliveries to the client's quota and records them in the node's metrics.</summary>
     public void Charge(int count, long bytes)
     {
         Node.Metrics?.Delivered.Add(count);
@@ -288,7 +291,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             _partitionCheckAtMs = Math.Min(_partitionCheckAtMs, Node.MonotonicMs + PartitionCheckMs);
     }
 
-    /// <summary>Ends a consumer against its will.</summary>
+    /// <summary>Cancels a consumer from the server side.</summary>
     public void Cancel(ChannelConsumer consumer)
     {
         Remove(consumer);
@@ -375,7 +378,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         delivery.Consumer?.UnsettledCount += 1;
     }
 
-    /// <summary>A client that does not read, or is above its quota, gets no more bytes. So its messages wait in their queues.</summary>
+    /// <summary>
+    /// Grants credit to the leaders. A client that is not reading or is throttled gets no more bytes, so its messages stay queued.
+    /// </summary>
     private void GrantCredit()
     {
         if (_globalPrefetch > 0)
@@ -413,7 +418,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             _needCredit.Clear();
     }
 
-    /// <summary>The feed that alone gets credit now; null if all do.</summary>
+    /// <summary>Returns the feed that currently gets credit exclusively, or null if all feeds get credit.</summary>
     private Feed? NextOffer()
     {
         if (_offer.Feed is { } offered && _offer.EndMs <= Node.MonotonicMs)
@@ -426,6 +431,6 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         return next;
     }
 
-    /// <summary>A delivery that has come from its leader, and has not gone on to the client.</summary>
+    /// <summary>A delivery received from a leader and not yet forwarded to the client.</summary>
     private readonly record struct Arrival(Feed Feed, QueueReport.DeliveredMessage Message, int LeaderEpoch, long AtMs);
 }

@@ -9,8 +9,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// The publishing half of a channel. It checks and routes each message at its publish, hands it to the writers of its queues, and
-/// confirms it when all of them have it. Confirms leave in the order of the publishes. A transaction keeps its messages until the commit.
+/// The publishing half of a channel. It validates and routes each message, passes it to the queue writers, and confirms it when all queues
+/// have accepted it. Confirms are sent in publish order. A transaction buffers its messages until the commit.
 /// </summary>
 internal sealed class ChannelPublisher
 {
@@ -21,7 +21,7 @@ internal sealed class ChannelPublisher
     private readonly List<Routed> _transaction = [];
     private readonly List<string> _keys = [];
 
-    /// <summary>The number is that of the confirm, or 0.</summary>
+    /// <summary>The in-flight publishes, each with its confirm sequence number, or 0 without confirms.</summary>
     private readonly Queue<(Publication Publication, ulong Number, int InflowBytes)> _underWay = new();
 
     private ReplySender? _replies;
@@ -42,13 +42,15 @@ internal sealed class ChannelPublisher
 
     public bool IsTransactional { get; set; }
 
-    /// <summary>Since when it waits for its oldest message, on the monotonic clock; <see cref="long.MaxValue"/> without one.</summary>
+    /// <summary>
+    /// The monotonic time at which the wait for the oldest in-flight message began; <see cref="long.MaxValue"/> if there is none.
+    /// </summary>
     public long WaitingSinceMs => _underWay.Count > 0 ? _progressMs : long.MaxValue;
 
     private AmqpContext Node => _session.Node;
 
-    /// <summary>Takes over the memory of the message, unless it throws.</summary>
-    /// <param name="replyAddress">That of the channel's consumer of direct replies.</param>
+    /// <summary>Routes and publishes a message, or buffers it in a transaction. Takes ownership of its memory unless it throws.</summary>
+    /// <param name="replyAddress">The channel's direct reply-to address, if any.</param>
     public void Publish(in PublishRequest request, string? replyAddress)
     {
         var routed = Route(request, replyAddress);
@@ -76,7 +78,10 @@ internal sealed class ChannelPublisher
     /// <summary>Completes when the queues have all earlier messages, so that a later method of the channel finds them.</summary>
     public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to take a message");
 
-    /// <summary>As in RabbitMQ, a commit that fails or is interrupted may have reached some queues.</summary>
+    /// <summary>
+    /// Publishes the transaction's messages and waits for their queues. As in RabbitMQ, a commit that fails or is interrupted may have
+    /// reached some queues.
+    /// </summary>
     public async Task CommitAsync()
     {
         var refusedCount = _refusedCount;
@@ -106,7 +111,7 @@ internal sealed class ChannelPublisher
         _transactionMemory.Set(0);
     }
 
-    /// <summary>Stops waiting for the messages that are under way. They still go to their queues.</summary>
+    /// <summary>Rolls back the transaction and stops tracking in-flight messages, which are still written to their queues.</summary>
     public void Close()
     {
         Rollback();
@@ -181,14 +186,14 @@ internal sealed class ChannelPublisher
         return routed;
     }
 
-    /// <summary>The connection starts no further method until its user has paid for costly routing.</summary>
+    /// <summary>Charges routing work to the user, and pauses the connection while the user is throttled.</summary>
     private void Charge(long steps)
     {
         if (Node.RoutingThrottle.Charge(_session.Connection.Caller.Principal.Name, steps) is > 0 and var pauseMs)
             _session.Connection.Mute.Extend(TimeSpan.FromMilliseconds(pauseMs));
     }
 
-    /// <summary>Checks the properties that have a meaning, and returns the message as consumers get it.</summary>
+    /// <summary>Validates the properties that the broker interprets, and returns the message as consumers will receive it.</summary>
     private AmqpMessage Prepare(AmqpMessage message, string? replyAddress)
     {
         var properties = message.Properties;
@@ -238,7 +243,7 @@ internal sealed class ChannelPublisher
         publication.EndPart(isTaken: routed is not { IsDenied: true, Queues: [] });
     }
 
-    /// <summary>All messages of a batch share one turn of the strand.</summary>
+    /// <summary>Schedules a flush when a publish completes. All messages of a batch share one turn of the strand.</summary>
     private void OnDone()
     {
         if (!Interlocked.Exchange(ref _isNoticePosted, true))
@@ -250,7 +255,7 @@ internal sealed class ChannelPublisher
     {
         public List<AmqpQueue> Queues { get; } = [];
 
-        /// <summary>A binding would have taken it, but has lost its rights.</summary>
+        /// <summary>Whether a matching binding was skipped because its owner has lost a permission.</summary>
         public bool IsDenied { get; set; }
 
         public List<ReplyAddress>? Replies { get; set; }

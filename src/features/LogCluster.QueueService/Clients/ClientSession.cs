@@ -14,8 +14,8 @@ using LogCluster.Rules;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// A client as the service sees it, and all that the channels of its connection share. A protocol says who asks, and may add its own state.
-/// Only its strand uses it, unless a member says otherwise.
+/// The per-connection state that all channels of a client share. A protocol supplies the caller's identity and may add its own state. Used
+/// only on its strand, unless a member says otherwise.
 /// </summary>
 #pragma warning disable MA0053 // The protocols derive from it, each in its own project.
 internal class ClientSession
@@ -73,34 +73,36 @@ internal class ClientSession
     /// <summary>The names of the queues that it may have declared as exclusive.</summary>
     public HashSet<string> ExclusiveQueues { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Until then its quota allows no more deliveries, on the monotonic clock.</summary>
+    /// <summary>The monotonic time until which the client's quota blocks deliveries.</summary>
     public long ThrottledUntilMs { get; set; } = long.MinValue;
 
-    /// <summary>The connection is closing, so its consumers get no more messages.</summary>
+    /// <summary>Whether the connection is closing, so its consumers get no more messages.</summary>
     public bool IsEnding { get; set; }
 
-    /// <summary>It closes because the node stops.</summary>
+    /// <summary>Whether the connection is closing because the node is shutting down.</summary>
     public bool IsForced { get; set; }
 
-    /// <summary>It has consumed, or declared a temporary queue. The cluster ends both when it fences this node.</summary>
+    /// <summary>
+    /// Whether the client has consumed or declared a temporary queue. Consumers and such queues are lost when this node is fenced.
+    /// </summary>
     public bool DependsOnNode { get; set; }
 
-    /// <summary>The part of a budget that its user may have. From any thread.</summary>
+    /// <summary>Returns the user's share of a memory budget. Thread-safe.</summary>
     public MemoryBudget ShareOf(MemoryBudget budget) => budget.ShareOf(Connection.Caller.Principal);
 
-    /// <summary>Call it when a turn of the strand begins. The time of each turn counts in the client's quota.</summary>
+    /// <summary>Starts timing a strand turn, which is charged to the client's quota.</summary>
     public void BeginTurn() => _usage = Node.Quotas.BeginWork(Client);
 
     public void EndTurn() => _usage?.ChargeTime();
 
-    /// <summary>Call it after the last turn that has work.</summary>
+    /// <summary>Stops the session's timer and releases its delivery memory. Call it after the last turn that has work.</summary>
     public void Stop()
     {
         Alarm.Stop();
         OutboundLimiter.Close();
     }
 
-    /// <summary>Deletes the queues that it has exclusively, because its connection has ended.</summary>
+    /// <summary>Deletes the session's exclusive queues after its connection has closed.</summary>
     public async Task DeleteExclusiveQueuesAsync()
     {
         const int RetryPauseMs = 200;
@@ -114,7 +116,10 @@ internal class ClientSession
         }
     }
 
-    /// <summary>Counts channels, consumers and attachments in its user's share. Throws if there is no room for more.</summary>
+    /// <summary>
+    /// Charges channels, consumers and attachments to the user's memory share. Throws <see cref="AmqpException"/> if the share is
+    /// exhausted.
+    /// </summary>
     public void CountObjects(int change)
     {
         const int ObjectBytes = 1_500;
@@ -127,31 +132,35 @@ internal class ClientSession
     public Task WaitForTopologyAsync() =>
         Topology.HasLease ? Task.CompletedTask : Waits.UntilAsync(() => Topology.HasLease, "the leader of __amqp_topology");
 
-    /// <summary>Repeats a change of the topology until it has a result.</summary>
+    /// <summary>Submits a topology change, and retries until it gets a result or times out.</summary>
     public Task<ChangeResult> ChangeAsync(IMessage change) =>
         Waits.RetryAsync(() => Topology.TryChangeAsync(change), "the leader of __amqp_topology");
 
-    /// <summary>For work that no name guards, such as a direct reply. Throws if the client has no right left in its virtual host.</summary>
+    /// <summary>
+    /// Throws unless the client still has a permission in its virtual host. Guards operations without a resource, such as direct replies.
+    /// </summary>
     public void RequireVirtualHost() => _hostRights.Require(VirtualHost);
 
-    /// <summary>The topic whose ACLs count for a queue or an exchange that does not exist yet.</summary>
+    /// <summary>Returns the topic whose ACLs apply to a queue or exchange that does not exist yet.</summary>
     public Resource ResourceOf(string name, bool mustHash = false) =>
         Resource.Topic(ResourceNames.Of(VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash));
 
-    /// <summary>Both names in ACLs of such a queue or exchange.</summary>
+    /// <summary>Returns both ACL names of a queue or exchange that does not exist yet.</summary>
     public Protection ProtectionOf(string name) => new(ResourceOf(name), AmqpAclNames.Of(VirtualHost, name));
 
-    /// <summary>Finds an exchange on which the client has this right. Without the right it does not learn whether there is one.</summary>
+    /// <summary>
+    /// Authorizes an operation on an exchange and returns the exchange, or null. A denial does not reveal whether it exists.
+    /// </summary>
     public AmqpExchange? FindExchange(string name, AclOperation operation) =>
         Guard(Topology.FindExchange(VirtualHost, name), "exchange", name, operation);
 
-    /// <summary>The same for a queue.</summary>
+    /// <summary>Authorizes an operation on a queue and returns the queue, or null. A denial does not reveal whether it exists.</summary>
     public AmqpQueue? FindQueue(string name, AclOperation operation) =>
         Guard(Topology.FindQueue(VirtualHost, name), "queue", name, operation);
 
     /// <summary>
-    /// Guards a passive declaration. As in RabbitMQ, any permission in the virtual host is enough for that. It lifts no denial, and shows
-    /// no queue over a topic.
+    /// Authorizes a passive declaration. As in RabbitMQ, any permission in the virtual host suffices, but it neither overrides a deny ACL
+    /// nor reveals a queue over an existing topic.
     /// </summary>
     public T? GuardPassive<T>(T? found, string kind, string name)
         where T : Destination =>
@@ -175,7 +184,9 @@ internal class ClientSession
         return queue;
     }
 
-    /// <summary>Finds a queue whose messages the client may take. Throws if there is none.</summary>
+    /// <summary>
+    /// Returns a queue that the client may consume from. Throws <see cref="AmqpException"/> if it is missing, locked or not permitted.
+    /// </summary>
     public AmqpQueue Readable(string name)
     {
         var queue = FindQueue(name, AclOperation.Read) ?? throw NotFound("queue", name);
@@ -186,7 +197,7 @@ internal class ClientSession
     public AmqpException NotFound(string kind, string name) =>
         new(ReplyCode.NotFound, $"no {Destination.Describe(kind, name, VirtualHost)}");
 
-    /// <summary>Throws if another connection has the queue exclusively.</summary>
+    /// <summary>Returns the queue, or throws if it is exclusive to another connection.</summary>
     public AmqpQueue Unlocked(AmqpQueue queue) =>
         queue.Record.Connection.IsZero || queue.Record.Connection == Id ? queue : throw Locked(queue);
 

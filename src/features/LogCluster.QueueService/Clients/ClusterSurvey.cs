@@ -7,10 +7,10 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Asks all live brokers about their queues and connections. One that does not respond is left out.</summary>
+/// <summary>Queries all live brokers for their queues and connections. Brokers that do not respond are omitted.</summary>
 internal readonly struct ClusterSurvey(QueueFrontend frontend)
 {
-    /// <summary>Responds for this node.</summary>
+    /// <summary>Handles a survey request on this node.</summary>
     public static async Task<SurveyResult> ServeAsync(NodeSurvey survey, QueueFrontend frontend, LeaderTable leaders)
     {
         foreach (var id in survey.Closes)
@@ -43,14 +43,16 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
             .Where(result => result?.ResidentBytes > 0)
             .ToDictionary(result => new NodeId(result!.Node), result => result!.ResidentBytes);
 
-    /// <summary>False if a broker has not responded.</summary>
+    /// <summary>Closes connections across the cluster. Returns false if a broker did not respond.</summary>
     public async Task<bool> TryCloseAsync(List<SurveyResult.ConnectionFacts> connections, string reason) =>
         !(await AskAsync(new() { Closes = connections.ConvertAll(connection => connection.Id), Reason = reason })).Contains(null);
 
     public async Task<bool> AllHaveMetadataAsync(long offset) =>
         (await AskAsync(new())).TrueForAll(result => result?.MetadataOffset >= offset);
 
-    /// <summary>Null stands for a broker that has not responded. A broker of Kafka has no part in AMQP, so it does not count.</summary>
+    /// <summary>
+    /// Sends a survey to all live LogCluster brokers; a null entry means no response. Kafka brokers serve no AMQP and are skipped.
+    /// </summary>
     private async Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
     {
         var (node, links) = (frontend.Node, frontend.Links);

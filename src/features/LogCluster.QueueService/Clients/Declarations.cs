@@ -7,13 +7,13 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>The rules that the declarations of exchanges and of queues share.</summary>
 internal static class Declarations
 {
-    /// <summary>Only the server gives such names.</summary>
+    /// <summary>Returns whether a name has the prefix reserved for the server.</summary>
     public static bool IsReserved(string name) => name.StartsWith("amq.", StringComparison.Ordinal);
 
     public static AmqpException Reserved(string kind, string name) =>
         new(ReplyCode.AccessRefused, $"{kind} name '{name}' contains reserved prefix 'amq.*'");
 
-    /// <summary>RabbitMQ drops line breaks from a name, which shell scripts tend to add.</summary>
+    /// <summary>Removes line breaks from a name, as RabbitMQ does. Shell scripts tend to add them.</summary>
     public static string Strip(string name) => name.Replace("\n", "", StringComparison.Ordinal).Replace("\r", "", StringComparison.Ordinal);
 
     public static void ThrowIfRefused(this ChangeResult result)
@@ -22,9 +22,7 @@ internal static class Declarations
             throw new AmqpException((ReplyCode)result.Refusal, result.Text);
     }
 
-    /// <summary>
-    /// Ends a declaration that changes nothing. Another client may have just made the same one, which not all nodes know yet.
-    /// </summary>
+    /// <summary>Waits until all nodes know an existing declaration, which another client may have made just now.</summary>
     public static Task ConfirmKnownAsync(this ClientSession session) =>
         session.ChangeAsync(new TopologyBarrier { Offset = session.Topology.SeenOffset });
 

@@ -9,8 +9,8 @@ namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// A session with one channel for a caller that has no connection of its own, such as a call of the management API. Its operations are
-/// those of any client, with the same checks, quotas, budgets and audit log. A refusal throws <see cref="AmqpException"/>. One call at a
-/// time, within the work of <see cref="UseAsync"/>.
+/// those of any client, with the same checks, quotas, budgets and audit log. A rejected operation throws <see cref="AmqpException"/>. One
+/// call at a time, within the callback of <see cref="UseAsync"/>.
 /// </summary>
 internal sealed class DirectSession : IStrandOwner, IChannel
 {
@@ -36,7 +36,9 @@ internal sealed class DirectSession : IStrandOwner, IChannel
 
     bool IChannel.IsOutputFull => false;
 
-    /// <summary>Runs some work on a new session. When this completes, its settlements are stored and all other messages are back.</summary>
+    /// <summary>
+    /// Runs a callback on a new session. On completion, its settlements are stored and unacknowledged messages are requeued.
+    /// </summary>
     /// <param name="user">The name that the property user-id of its messages must have.</param>
     /// <param name="hasEveryPermission">For the work that RabbitMQ lets an administrator do without permissions.</param>
     public static async Task UseAsync(
@@ -64,7 +66,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         }
     }
 
-    /// <summary>Lends a session that never runs, for checks that change nothing. Its virtual host need not exist yet.</summary>
+    /// <summary>Runs read-only checks on a temporary session that is never started. Its virtual host need not exist yet.</summary>
     public static void Inspect(
         QueueFrontend frontend,
         Caller caller,
@@ -94,7 +96,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
                 : new ExchangeOperations(_session).DeleteAsync(entry.Name, ifUnused)
         );
 
-    /// <summary>Waits until all its queues have the message. False if it has reached none.</summary>
+    /// <summary>Publishes a message and waits until all target queues accept it. Returns false if it is unroutable.</summary>
     public async Task<bool> PublishAsync(string exchange, string key, MessageProperties properties, ReadOnlyMemory<byte> body)
     {
         var message = AmqpMessage.Of(AmqpMessage.RouteOf(exchange, key), properties, body.Span);
@@ -117,7 +119,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         return _isRefused && !_isReturned ? throw AmqpException.Precondition("a queue has refused the message") : !_isReturned;
     }
 
-    /// <summary>Takes the first message of a queue, and holds it. Null if the queue is empty.</summary>
+    /// <summary>Gets the first message of a queue and leaves it unacknowledged. Returns null if the queue is empty.</summary>
     public async Task<TakenMessage?> TakeAsync(string queue)
     {
         _taken = null;
@@ -125,7 +127,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         return _taken;
     }
 
-    /// <summary>Settles all messages that it holds.</summary>
+    /// <summary>Settles all unacknowledged messages of the session.</summary>
     public void SettleAll(Settlement outcome) => _consumers.Unsettled.All.ToList().ForEach(held => _consumers.Settle(held, outcome));
 
     void IChannel.Touch() { }
@@ -220,6 +222,6 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     }
 }
 
-/// <summary>The first message of a queue.</summary>
-/// <param name="ReadyCount">The messages that wait behind it.</param>
+/// <summary>A message fetched from the head of a queue.</summary>
+/// <param name="ReadyCount">The number of ready messages that remain in the queue.</param>
 internal sealed record TakenMessage(AmqpMessage Message, bool IsRedelivered, long ReadyCount);

@@ -69,7 +69,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Rights.AsOwner });
     }
 
-    /// <summary>Throws what the declaration would, as far as this node can foresee it. Changes nothing.</summary>
+    /// <summary>Dry-runs an exchange declaration, and throws any error that this node can predict.</summary>
     public void Check(ExchangeRequest request)
     {
         if (FaultOf(request.Type, request.Arguments) is { } fault)
@@ -81,9 +81,9 @@ internal readonly struct ExchangeOperations(ClientSession session)
             CheckNew(name, request);
     }
 
-    /// <summary>The same for a binding, whose ends may not exist yet.</summary>
-    /// <param name="exchanges">Those that will be declared before it, by name.</param>
-    /// <param name="queues">The names of such queues.</param>
+    /// <summary>Dry-runs a binding, whose source and target may not exist yet, and throws any error that this node can predict.</summary>
+    /// <param name="exchanges">The exchanges that will be declared before the binding, by name.</param>
+    /// <param name="queues">The names of the queues that will be declared before the binding.</param>
     public void Check(BindingRequest request, IReadOnlyDictionary<string, ExchangeRequest> exchanges, IReadOnlySet<string> queues)
     {
         var (type, arguments) = Foresee(request.Source, AclOperation.Read, exchanges);
@@ -211,7 +211,9 @@ internal readonly struct ExchangeOperations(ClientSession session)
         session.Rights.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
     }
 
-    /// <summary>The delay queue comes first, so no message finds the exchange without it. A former one may be in its way.</summary>
+    /// <summary>
+    /// Creates a delayed exchange after its delay queue, so no message finds the queue missing. Retries if an old queue is being deleted.
+    /// </summary>
     private async Task<ChangeResult> CreateDelayedAsync(ExchangeRecord exchange)
     {
         for (var mustHash = false; ; )

@@ -7,9 +7,9 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Limits what a connection has read and not finished. At a limit it reads no further, so TCP holds the client back. Messages count apart
-/// from other methods: a connection whose publishes are stuck still acknowledges, until its next publish. The receiving loop admits, and
-/// the strand releases.
+/// Limits the bytes that a connection has read but not finished processing. At the limit it stops reading, which applies TCP backpressure.
+/// Messages are counted separately from other methods, so a blocked publisher can still acknowledge until its next publish. The receive
+/// loop admits bytes, and the strand releases them.
 /// </summary>
 /// <param name="budget">The share of the connection's user in the budget for publishes.</param>
 /// <param name="onWaiting">Called when the receiving loop begins to wait.</param>
@@ -17,7 +17,7 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
 {
     private const long NotWaiting = long.MaxValue;
 
-    /// <summary>A connection gets this part of the free budget, so those that are stuck leave some for the others.</summary>
+    /// <summary>The divisor of the free budget that one connection may use, so that blocked connections leave memory for others.</summary>
     private const int BudgetParts = 16;
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
@@ -34,7 +34,7 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
 
     public MemoryBudget Budget => budget;
 
-    /// <summary>Since when the receiving loop waits, on the monotonic clock; <see cref="long.MaxValue"/> while it reads.</summary>
+    /// <summary>The monotonic time at which the receive loop blocked; <see cref="long.MaxValue"/> while it is reading.</summary>
     public long WaitingSinceMs => Volatile.Read(ref _waitingSinceMs);
 
     public ValueTask AdmitMethodAsync(int bytes)
@@ -44,8 +44,10 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
         return _releasedMethods.Current >= needed ? default : WaitAsync(_releasedMethods, needed, 0, 0);
     }
 
-    /// <summary>Also acquires the bytes from <see cref="Budget"/>, to which the message's last owner returns them.</summary>
-    /// <param name="incompleteBytes">Those of messages that are still arriving on other channels.</param>
+    /// <summary>
+    /// Waits until a message fits the limit, and acquires its bytes from <see cref="Budget"/>. The message's last owner releases them.
+    /// </summary>
+    /// <param name="incompleteBytes">The bytes of messages that are still arriving on other channels.</param>
     public ValueTask AdmitMessageAsync(int bytes, long incompleteBytes)
     {
         var needed = _admitted.Messages - incompleteBytes - Math.Min(PendingMessageBytes, Budget.FreeBytes / BudgetParts);
@@ -59,7 +61,7 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
 
     public void ReleaseMessage(int bytes) => _released.Messages += bytes;
 
-    /// <summary>Releases a message that goes to no queue, from the budget too.</summary>
+    /// <summary>Releases a message that is not sent to any queue, and returns its bytes to the budget.</summary>
     public void Drop(AmqpMessage message)
     {
         ReleaseMessage(message.MemoryBytes);

@@ -4,40 +4,45 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Limits the messages that are on their way to one client, from their arrival on this node until the socket has them. Credit alone cannot,
-/// because its last message may have any size. A connection may hold as much as it leaves free of its user's share.
+/// Limits the memory of deliveries to one client, from their arrival on this node until they are written to the socket. Credit alone
+/// cannot, because the last message may have any size. A connection may use as much of its user's share as it leaves free.
 /// <para>
-/// A report for which there is no room is dropped at once, and its messages go back to their queue. Its attachment gets no credit until the
-/// memory for that report is reserved. So the messages wait in their queues, and nothing that holds memory waits for more.
+/// A report that does not fit is dropped, and its messages are requeued. Its attachment gets no credit until memory for that report is
+/// reserved. Messages therefore wait in their queues, and nothing that holds memory waits for more.
 /// </para>
 /// Only <see cref="TryAdmit"/> may be called outside the strand.
 /// </summary>
 internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session)
 {
-    /// <summary>Credit is this part of the free memory, so that ordinary reports fit.</summary>
+    /// <summary>The divisor of the free memory that is granted as credit, so that ordinary reports fit.</summary>
     private const int CreditParts = 32;
 
     /// <summary>
-    /// A reservation ends soon after the queue leader has responded, because the queue may be empty by now. Each further refusal doubles
-    /// its time. If it ended before its message arrived, the consumer would lose its turn to all others that wait for memory.
+    /// How long a reservation initially lasts after the queue leader responds. It is short, because the queue may be empty by now. Each
+    /// further refusal doubles its time. If it ended before its message arrived, the consumer would lose its turn to all others that wait
+    /// for memory.
     /// </summary>
     private const int ReservationMsMin = 100;
     private const int ReservationDoublingsMax = 5;
 
-    /// <summary>A busy leader needs additional time to read and send a large message.</summary>
+    /// <summary>
+    /// The transfer rate by which a reservation is extended, because a busy leader needs time to read and send a large message.
+    /// </summary>
     private const int ReservationBytesPerMs = 8 << 10;
 
-    /// <summary>A leader that does not respond must not tie up the memory for long.</summary>
+    /// <summary>How long a reservation waits for the leader's response, so that an unresponsive leader cannot tie up memory.</summary>
     private const int LeaderResponseMsMax = 5_000;
 
     private const int CheckIntervalMs = 5_000;
 
     private static readonly TimeSpan StallMax = TimeSpan.FromSeconds(30);
 
-    /// <summary>The same while only its own user waits. A worker that is busy for longer also misses the usual heartbeats.</summary>
+    /// <summary>
+    /// The stall timeout while only the same user is waiting for memory. A worker that is busy for longer also misses the usual heartbeats.
+    /// </summary>
     private static readonly TimeSpan OwnStallMax = TimeSpan.FromMinutes(2);
 
-    /// <summary>So much is in no budget, so small messages flow while large ones wait.</summary>
+    /// <summary>The bytes that are not charged to any budget, so that small messages flow while large ones wait.</summary>
     private readonly int _allowanceBytes = Knob.Of(128 << 10, name: "OutflowAllowanceBytes");
     private readonly int _chargedBytesMax = Knob.Of(1 << 30, name: "OutflowBytesMax");
 
@@ -45,25 +50,27 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     private readonly Queue<(Attachment Attachment, int Bytes)> _refused = new();
     private readonly List<(Attachment Attachment, int Bytes, long EndMs, bool AwaitsLeader)> _reservations = [];
 
-    /// <summary>Of reports, reservations and unsent frames.</summary>
+    /// <summary>The total bytes of reports, reservations and unsent frames.</summary>
     private long _heldBytes;
     private long _unsentBytes;
 
-    /// <summary>In the budget. After each turn that is all that it holds beyond the allowance.</summary>
+    /// <summary>The bytes charged to the budget. After each turn, this equals the held bytes beyond the allowance.</summary>
     private long _chargedBytes;
     private bool _isAcquiring;
     private bool _isClosed;
 
-    /// <summary>The most bytes that a consumer should get credit for.</summary>
+    /// <summary>The maximum byte credit to grant a consumer.</summary>
     public long CreditBytes => Math.Max(_allowanceBytes / 2, _refused.Count > 0 || budget.IsExhausted ? 0 : budget.FreeBytes / CreditParts);
 
-    /// <summary>Other clients wait for memory that this one holds, and it has long stopped reading.</summary>
+    /// <summary>Whether this client has long stopped reading while it holds memory that other clients are waiting for.</summary>
     public bool IsInTheWay =>
         _unsentBytes > _allowanceBytes
         && budget.IsExhausted
         && session.Connection.SlowSendTime > (budget.ShareOf(user: null).AwaitedBytes > 0 ? StallMax : OwnStallMax);
 
-    /// <summary>After true the caller holds the bytes, until it returns them with <see cref="Count"/>. From any thread.</summary>
+    /// <summary>
+    /// Tries to reserve memory for a report. On success, the caller must release it with <see cref="Count"/>. Thread-safe.
+    /// </summary>
     public bool TryAdmit(Attachment attachment, int bytes)
     {
         lock (_lock)
@@ -76,7 +83,7 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
         }
     }
 
-    /// <summary>Whether a message that is in memory already may go to the output now.</summary>
+    /// <summary>Tries to admit a message that is already in memory to the output buffer.</summary>
     public bool TryAddToOutput(int bytes)
     {
         lock (_lock)
@@ -88,17 +95,17 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
         }
     }
 
-    /// <summary>Counts more or fewer bytes that are in memory. The budget follows at the end of the turn.</summary>
+    /// <summary>Adjusts the number of held bytes. The budget is updated at the end of the turn.</summary>
     public void Count(long change)
     {
         lock (_lock)
             _heldBytes += change;
     }
 
-    /// <summary>Calls <see cref="Attachment.Resume"/> when there is room for the report that it has dropped.</summary>
+    /// <summary>Calls <see cref="Attachment.Resume"/> once memory is reserved for the dropped report.</summary>
     public void WaitForRoom(Attachment attachment, int bytes) => _refused.Enqueue((attachment, bytes));
 
-    /// <summary>Call it at the end of each turn.</summary>
+    /// <summary>Expires reservations, updates the budget and resumes waiting attachments. Call it at the end of each turn.</summary>
     /// <param name="unsentBytes">The frames that the socket has not taken yet.</param>
     public void Flush(long unsentBytes)
     {

@@ -8,7 +8,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>The parts of a node that all its AMQP connections share. Thread-safe.</summary>
+/// <summary>The node services shared by all AMQP connections. Thread-safe.</summary>
 internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, NodeLinks Links, WriterTable Writers)
 {
     /// <summary>The attachments of channels to queues, and the consumers of direct replies.</summary>
@@ -19,19 +19,21 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
 }
 
-/// <summary>A connection, as other threads see it.</summary>
+/// <summary>The thread-safe interface of an open connection.</summary>
 internal interface IOpenConnection
 {
     void PostClose(AmqpException reason);
 
-    /// <summary>Closes it if it has lost something with the fencing of this node, so that its client sets that up again.</summary>
+    /// <summary>
+    /// Closes the connection if it lost consumers or temporary queues when this node was fenced, so that the client recreates them.
+    /// </summary>
     void PostFenced();
 
-    /// <summary>Null if it is closing.</summary>
+    /// <summary>Returns the connection's details, or null if it is closing.</summary>
     Task<SurveyResult.ConnectionFacts?> DescribeAsync();
 }
 
-/// <summary>Things by their ids. It lists them in the same order in each run of the simulator. Thread-safe.</summary>
+/// <summary>A thread-safe map by id, whose enumeration order is deterministic for the simulator.</summary>
 internal sealed class Registry<T>
     where T : class
 {

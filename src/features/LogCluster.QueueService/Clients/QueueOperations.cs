@@ -37,7 +37,7 @@ internal sealed class QueueOperations(ClientSession session)
         return (name, counts);
     }
 
-    /// <summary>Throws what the declaration of a named queue would, as far as this node can foresee it. Changes nothing.</summary>
+    /// <summary>Dry-runs the declaration of a named queue, and throws any error that this node can predict.</summary>
     public void Check(QueueRequest request)
     {
         var name = Declarations.Strip(request.Name);
@@ -55,7 +55,7 @@ internal sealed class QueueOperations(ClientSession session)
         _ = Plan(name, request, ResourceNames.OfQueue(session.VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash: false));
     }
 
-    /// <summary>Returns the number of dropped messages.</summary>
+    /// <summary>Purges a queue and returns the number of dropped messages.</summary>
     public async Task<long> PurgeAsync(string name)
     {
         var queue = session.Readable(name);
@@ -64,7 +64,7 @@ internal sealed class QueueOperations(ClientSession session)
         return counts.Messages;
     }
 
-    /// <summary>Returns the number of messages that waited.</summary>
+    /// <summary>Deletes a queue and returns the number of ready messages that it contained.</summary>
     public async Task<long> DeleteAsync(string name, bool ifUnused, bool ifEmpty)
     {
         var queue = session.Topology.FindQueue(session.VirtualHost, name);
@@ -86,7 +86,7 @@ internal sealed class QueueOperations(ClientSession session)
         return counts.Messages;
     }
 
-    /// <summary>Null while the queue has no leader, or is on its way out.</summary>
+    /// <summary>Makes one attempt to declare a queue. Returns its counts, or null while it has no leader or is being deleted.</summary>
     private async Task<QueueCounts?> TryDeclareAsync(string name, QueueRequest request)
     {
         var known = request.Passive
@@ -107,7 +107,9 @@ internal sealed class QueueOperations(ClientSession session)
         return await TryCountAsync(queue, purges: false);
     }
 
-    /// <summary>A durable queue without a type gets that of its virtual host. One that is older than this default keeps its own.</summary>
+    /// <summary>
+    /// Applies the virtual host's default queue type to a durable queue without a type. An existing queue keeps its type.
+    /// </summary>
     private QueueRequest WithDefaultType(QueueRequest request, AmqpQueue? known)
     {
         var arguments = new QueueArguments(request.Arguments);
@@ -119,7 +121,9 @@ internal sealed class QueueOperations(ClientSession session)
         return isQuorum ? request with { Arguments = arguments.AsQuorum() } : request;
     }
 
-    /// <summary>As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.</summary>
+    /// <summary>
+    /// Transfers dead-letter ownership to this user if the old owner has lost the permissions and this user has them, as for bindings.
+    /// </summary>
     private async Task AdoptDeadLettersAsync(AmqpQueue queue)
     {
         var change = new QueueRecord
@@ -195,7 +199,10 @@ internal sealed class QueueOperations(ClientSession session)
 
     private static bool IsInMemory(QueueRequest request) => IsTemporary(request) && new QueueArguments(request.Arguments).Topic is null;
 
-    /// <summary>A broker of release 0.9.0 would apply the ACLs of the name with the suffix, and so miss rights and denials.</summary>
+    /// <summary>
+    /// Returns whether a new queue's topic may have the name suffix. A 0.9.0 broker would check ACLs on the suffixed name, and miss both
+    /// grants and denials.
+    /// </summary>
     private async Task<bool> MayAddSuffixAsync()
     {
         if (Node.Authorizer.Policy is null)
@@ -204,7 +211,7 @@ internal sealed class QueueOperations(ClientSession session)
         return old.Count == 0;
     }
 
-    /// <summary>Decides where a new queue keeps its messages, and checks the rights for that.</summary>
+    /// <summary>Builds the record of a new queue: chooses its storage and checks the required permissions.</summary>
     private QueueRecord Plan(string name, QueueRequest request, string resource)
     {
         var image = Node.Image;
@@ -263,7 +270,9 @@ internal sealed class QueueOperations(ClientSession session)
         return fault is null ? topic : throw AmqpException.Precondition($"invalid arg 'x-topic' for {queue}: the topic {fault}");
     }
 
-    /// <summary>A queue that is deleted meanwhile counts as empty.</summary>
+    /// <summary>
+    /// Returns a queue's counts and optionally purges it, retrying until its leaders respond. A deleted queue counts as empty.
+    /// </summary>
     private Task<QueueCounts> CountAsync(AmqpQueue queue, bool purges) =>
         session.Waits.RetryAsync(
             async () => session.Topology.FindQueue(queue.Id) is null ? new() : await TryCountAsync(queue, purges),

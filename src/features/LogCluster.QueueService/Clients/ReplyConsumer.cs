@@ -9,11 +9,11 @@ using LogCluster.QueueService.Links;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// RabbitMQ's direct reply-to: a consumer without a queue. Its address names its node and a random id, and knowing that address is the
-/// right to reply. Nothing is stored, so a reply to a client that is gone is dropped.
+/// Implements RabbitMQ's direct reply-to: a consumer without a queue. Its address contains the node and a random id, and anyone who knows
+/// the address may reply. Nothing is stored, so replies to a disconnected client are dropped.
 /// <para>
-/// The replies to a busy client wait in memory, as in a temporary queue. Beyond the client's share the response to each sender waits too,
-/// which slows that sender. If that takes too long, the client is closed.
+/// Replies to a busy client are buffered in memory, as in a temporary queue. Beyond the client's share, the response to each sender is
+/// delayed as backpressure. If that takes too long, the client is disconnected.
 /// </para>
 /// </summary>
 internal sealed class ReplyConsumer : ILinkReceiver
@@ -23,7 +23,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
 
     private const string Prefix = PseudoQueue + ".";
 
-    /// <summary>Well below the timeout of the sender's call, after which it would go on.</summary>
+    /// <summary>The longest that a sender is blocked. It is well below the call timeout, after which the sender would continue.</summary>
     private const int SlowMsMax = 5_000;
 
     private const int CheckIntervalMs = 100;
@@ -53,13 +53,13 @@ internal sealed class ReplyConsumer : ILinkReceiver
 
     public string Address { get; }
 
-    /// <summary>Replies wait, so it must be flushed in each turn.</summary>
+    /// <summary>Whether replies are buffered, which requires a flush in each turn.</summary>
     public bool HasWork => _buffered.Count > 0;
 
-    /// <summary>It may hold as much as it leaves free, so one client that is stuck does not crowd out the others.</summary>
+    /// <summary>Whether the buffer uses no more memory than it leaves free, so that a stalled client cannot starve others.</summary>
     private bool IsWithinShare => _memory.Bytes <= _memory.Budget.FreeBytes;
 
-    /// <summary>Null for any text that is no address.</summary>
+    /// <summary>Parses a direct reply-to address. Returns null if it is invalid.</summary>
     public static ReplyAddress? TryParse(string text) =>
         text.StartsWith(Prefix, StringComparison.Ordinal)
         && text[Prefix.Length..].Split('.') is [var node, var id]
@@ -68,7 +68,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
             ? new(new(number), parsed)
             : null;
 
-    /// <summary>Sends a reply, or without content only asks. True if the consumer exists.</summary>
+    /// <summary>Sends a reply, or only probes the address if the content is empty. Returns whether the consumer exists.</summary>
     public static async Task<bool> SendAsync(ReplyAddress to, ReadOnlyMemory<byte> content, ClientSession from)
     {
         var reply = new DirectReply
@@ -106,7 +106,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
             _session.Alarm.WakeBy(monotonicMs + CheckIntervalMs);
     }
 
-    /// <summary>Drops the replies that wait.</summary>
+    /// <summary>Unregisters the consumer and drops its buffered replies.</summary>
     public void End()
     {
         _hasEnded = true;

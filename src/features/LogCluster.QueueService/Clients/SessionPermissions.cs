@@ -6,7 +6,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Applies the ACLs to one AMQP client. They know no exchanges, so an exchange counts as the topic of its name.</summary>
+/// <summary>
+/// Authorizes one AMQP client. ACLs have no exchange resource type, so an exchange is treated as the topic of the same name.
+/// </summary>
 internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 {
     private const string Request = "AMQP";
@@ -27,18 +29,18 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 
     public bool HasTag(string tag) => _access.HasTag(tag);
 
-    /// <summary>For filters, so a denial is not audited.</summary>
+    /// <summary>Returns whether an operation is allowed. Meant for filtering, so it does not audit a denial.</summary>
     public bool Allows(AclOperation operation, Resource resource) => _access.OfKafka.Allows(operation, resource);
 
     /// <inheritdoc cref="Allows(AclOperation, Resource)"/>
     public bool Allows(AclOperation operation, Protection target) => _access.Allows(operation, target);
 
-    /// <summary>The same if the client had every permission.</summary>
+    /// <summary>Returns whether an operation would be allowed if the client had every RabbitMQ permission.</summary>
     public bool AllowsWithPermission(AclOperation operation, Protection target) =>
         (_access with { HasEveryPermission = true }).Allows(operation, target);
 
     /// <summary>
-    /// Audits a denial, and says which right is missing. As for topics, the cluster may have the rights to create and delete.
+    /// Returns the missing permission and audits the denial, or returns null. As for topics, cluster ACLs can grant create and delete.
     /// </summary>
     public string? FindDenial(AclOperation operation, Protection target) =>
         operation is AclOperation.Create or AclOperation.Delete && Allows(operation, Resource.Cluster)
@@ -52,7 +54,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
             throw Refusal(subject, denial);
     }
 
-    /// <summary>The right to create a queue or an exchange that gets this topic.</summary>
+    /// <summary>Throws unless the client may create a queue or exchange backed by this topic.</summary>
     public void RequireCreation(object subject, Protection target, string topic, string virtualHost) =>
         Require(subject, AclOperation.Create, target with { NeedsResource = _access.IsReservedForKafka(topic, virtualHost) });
 
@@ -62,7 +64,9 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
             throw Refusal(subject, $"may not {AclWords.Of(operation)} {Resource.Cluster}");
     }
 
-    /// <summary>A durable queue asks for the same as Kafka's share consumers need.</summary>
+    /// <summary>
+    /// Throws unless the client may consume from the queue. A durable queue requires the same ACLs as a Kafka share consumer.
+    /// </summary>
     public void RequireReading(AmqpQueue queue)
     {
         Require(queue, AclOperation.Read, queue.Protection);

@@ -4,35 +4,37 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Lets the methods of a connection wait for a condition. It is checked after each turn of the strand, and from time to time. A wait that
-/// takes too long throws an <see cref="AmqpException"/>, which closes the connection, so that its client can try another node.
+/// Lets the methods of a connection wait for a condition. It is checked after each turn of the strand, and periodically. A timeout throws
+/// an <see cref="AmqpException"/>, which closes the connection, so that its client can try another node.
 /// </summary>
 internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
 {
     private const int PatienceMs = 60_000;
     private const int CheckIntervalMs = 50;
 
-    /// <summary>The methods of a client that is gone must not keep its messages from other consumers for long.</summary>
+    /// <summary>
+    /// The timeout after the client disconnects. It is short, so that pending methods do not withhold messages from other consumers.
+    /// </summary>
     private const int AbandonedPatienceMs = 2_000;
 
     private readonly List<Waiter> _waiters = [];
     private long _abandonedEndMs = long.MaxValue;
 
-    /// <param name="awaited">Names it in the error.</param>
+    /// <param name="awaited">Describes the awaited resource in the timeout error.</param>
     public Task UntilAsync(Func<bool> condition, string awaited) =>
         Add(condition, awaited, node.MonotonicMs + PatienceMs, needsClient: true);
 
-    /// <summary>Waits for something that is up to the client or its quota, as long as the client is there.</summary>
+    /// <summary>Waits for a condition that depends on the client or its quota, with no timeout while the client is connected.</summary>
     public Task UntilClientMayAsync(Func<bool> condition) => Add(condition, "the client", long.MaxValue, needsClient: true);
 
-    /// <summary>Waits for work that cleans up, also after the client is gone.</summary>
+    /// <summary>Waits for cleanup work, even after the client has disconnected.</summary>
     public Task UntilCleanAsync(Func<bool> condition, string awaited) =>
         Add(condition, awaited, node.MonotonicMs + PatienceMs, needsClient: false);
 
-    /// <summary>Waits for work whose own waits are limited.</summary>
+    /// <summary>Waits without a timeout, for work that has its own timeouts.</summary>
     public Task ForeverAsync(Func<bool> condition) => Add(condition, "the channels", long.MaxValue, needsClient: false);
 
-    /// <summary>Repeats an attempt until it has a result.</summary>
+    /// <summary>Retries with backoff until an attempt returns a result. Throws <see cref="AmqpException"/> on timeout.</summary>
     public async Task<T> RetryAsync<T>(Func<Task<T?>> attempt, string awaited)
         where T : class
     {
@@ -47,7 +49,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
         }
     }
 
-    /// <summary>The client is gone.</summary>
+    /// <summary>Shortens the timeouts because the client has disconnected.</summary>
     public void Abandon() => _abandonedEndMs = Math.Min(_abandonedEndMs, node.MonotonicMs + AbandonedPatienceMs);
 
     public void Check()
@@ -77,7 +79,10 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
         return _waiters[^1].Done.Task;
     }
 
-    /// <summary>A long wait for the cluster is checked less often, because thousands of connections may share it.</summary>
+    /// <summary>
+    /// Returns a waiter's polling interval. A long wait for the cluster is checked less often, because thousands of connections may share
+    /// it.
+    /// </summary>
     private long CheckPauseMsOf(Waiter waiter) =>
         waiter is { EndMs: long.MaxValue, NeedsClient: true }
             ? CheckIntervalMs

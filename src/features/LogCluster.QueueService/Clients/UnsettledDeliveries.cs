@@ -9,10 +9,10 @@ internal sealed class UnsettledDeliveries
     private readonly LinkedList<UnsettledDelivery> _inOrder = [];
     private readonly Dictionary<ulong, LinkedListNode<UnsettledDelivery>> _byTag = [];
 
-    /// <summary>Without those of basic.get, which no prefetch counts.</summary>
+    /// <summary>The number of unacknowledged deliveries, excluding basic.get, which does not count towards the prefetch.</summary>
     public int PushedCount { get; private set; }
 
-    /// <summary>No delivery times out earlier, on the monotonic clock.</summary>
+    /// <summary>The earliest monotonic time at which a delivery can time out.</summary>
     public long TimeoutCheckAtMs { get; private set; } = long.MaxValue;
 
     public IEnumerable<UnsettledDelivery> All => _inOrder;
@@ -61,9 +61,9 @@ internal sealed class UnsettledDeliveries
 /// <param name="Consumer">Null for basic.get.</param>
 internal sealed record UnsettledDelivery(ulong Tag, Attachment Attachment, ChannelConsumer? Consumer, long Offset, int LeaderEpoch)
 {
-    /// <summary>Its outcome, if the open transaction commits.</summary>
+    /// <summary>The settlement to apply if the open transaction commits.</summary>
     public Settlement? Pending { get; set; }
 
-    /// <summary>On the monotonic clock.</summary>
+    /// <summary>The acknowledgement deadline, on the monotonic clock.</summary>
     public long TimeoutAtMs { get; set; }
 }

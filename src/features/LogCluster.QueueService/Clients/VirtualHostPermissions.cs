@@ -9,8 +9,8 @@ using LogCluster.Rules;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Decides which virtual hosts a caller may use: those in which it has a right on some name, existing or not. So there is no right of its
-/// own for that, which an upgrade would have to grant. A permission of RabbitMQ is such a right. Not thread-safe.
+/// Authorizes access to virtual hosts. A caller may use a virtual host if an ACL or a RabbitMQ permission covers any name in it, existing
+/// or not. There is no separate permission that an upgrade would have to grant. Not thread-safe.
 /// </summary>
 internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller caller)
 {
@@ -26,7 +26,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         AclOperation.Delete,
     ];
 
-    /// <summary>These reach into every virtual host. The last one creates and deletes them.</summary>
+    /// <summary>The cluster operations that grant access to every virtual host. AlterConfigs creates and deletes virtual hosts.</summary>
     private static readonly AclOperation[] OnCluster = [AclOperation.Create, AclOperation.Delete, AclOperation.AlterConfigs];
 
     private readonly Access _access = new(frontend.Node.Authorizer, caller, Request);
@@ -34,7 +34,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     /// <summary>The last virtual host that was allowed, and the ACLs that did so.</summary>
     private (string? Host, AclImage? Acls) _allowed;
 
-    /// <summary>True if it may use some virtual host.</summary>
+    /// <summary>Whether the caller may use at least one virtual host.</summary>
     public bool HasAny => HasAll || HasRightOnAnyName || Permissions.HasPermissionBelow(AmqpAclNames.Start);
 
     private AmqpAccess Permissions => new(frontend.Node.Authorizer, caller, Request);
@@ -45,7 +45,9 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
 
     private bool HasRightOnAnyName => Array.Exists(OnNames, operation => _access.AllowsAny(operation, ResourceType.Topic));
 
-    /// <summary>Throws <see cref="AmqpException"/>, and audits that, unless it may use the virtual host. That need not exist.</summary>
+    /// <summary>
+    /// Authorizes access to a virtual host, which need not exist. Audits a denial and throws <see cref="AmqpException"/>.
+    /// </summary>
     public void Require(string host, ReplyCode code = ReplyCode.AccessRefused)
     {
         var acls = Node.Authorizer.Image?.Acls;
@@ -61,7 +63,9 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         _allowed = (host, acls);
     }
 
-    /// <summary>The same for a new connection, with RabbitMQ's code. The node may not know the topology yet.</summary>
+    /// <summary>
+    /// Authorizes a new connection to a virtual host, with RabbitMQ's reply code. Waits for the topology if the decision requires it.
+    /// </summary>
     /// <param name="closing">Ends the wait for the topology.</param>
     public async Task RequireToOpenAsync(string host, CancellationToken closing)
     {
@@ -84,7 +88,10 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
             .SamplesFor(Node.Authorizer.Image?.Acls.Set, caller, ResourceType.Topic, ResourceNames.PrefixOf(host))
             .Any(name => ResourceNames.BelongsTo(host, name, Node.Config.AmqpVirtualHosts) && HasRightOn(Resource.Topic(name)));
 
-    /// <summary>A queue or an exchange of "/" keeps its name in ACLs when a later virtual host gets the prefix of that name.</summary>
+    /// <summary>
+    /// Returns whether existing resources must be checked too. Those in "/" keep their ACL names when a later virtual host takes their
+    /// prefix.
+    /// </summary>
     private bool MayHaveOlderNames(string host) => host == ResourceNames.DefaultVirtualHost && HasRightOnAnyName;
 
     private bool AllowsOlderName(string host) =>

@@ -12,28 +12,31 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Forwarding;
 
 /// <summary>
-/// The letters of a <see cref="DeadLetterRouter"/> for one partition of one queue, as the source of a <see cref="Shipper"/>. A queue in
-/// memory cannot recognise a repeated batch, so it gets its letters like any publish. A deleted queue counts as having taken them.
+/// Buffers the dead letters of a <see cref="DeadLetterRouter"/> for one target queue partition, and feeds them to a <see cref="Shipper"/>.
+/// An in-memory queue cannot deduplicate batches, so it receives ordinary publishes. A deleted queue counts as having accepted its letters.
 /// <para>
-/// Each write of the state lists its first letters one by one. While its target is stuck, further ones go into a tail of runs, which costs
-/// little however long it grows.
+/// Each state write lists the first letters individually. While the target is stuck, further letters go into a run-length encoded tail,
+/// which stays cheap as it grows.
 /// </para>
 /// <para>
-/// It keeps a batch in memory only if that is small for the budget of queues. Any other is planned <i>unread</i>: each attempt waits for
-/// memory, reads it, and keeps nothing. So a letter for many queues is copied for a few at a time, and a stuck target holds no memory.
+/// A batch stays in memory only if it is small relative to the queue budget. Larger batches are planned <i>unread</i>: each attempt
+/// acquires memory, reads the batch and releases it. A letter for many queues is therefore copied for a few at a time, and a stuck target
+/// holds no memory.
 /// </para>
-/// <para>Invariant: the tail is empty while the list is.</para>
+/// <para>
+/// Invariant: if the list is empty, so is the tail.
+/// </para>
 /// </summary>
 internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLetterRouter router, ForwardServices services)
     : IShipmentSource
 {
-    /// <summary>After so long without progress, the router no longer waits for it.</summary>
+    /// <summary>The time without progress after which the router stops waiting for this outbox.</summary>
     private const int StuckAfterMs = 1_000;
 
-    /// <summary>Longer than most fail-overs, which need no operator.</summary>
+    /// <summary>The time without progress after which the outbox is reported. It exceeds most failovers, which need no operator.</summary>
     private const int ReportAfterMs = 15_000;
 
-    /// <summary>Each attempt reads an unread batch again, which must not happen ten times a second.</summary>
+    /// <summary>The extra backoff for an unread batch, because each attempt reads it from the log again.</summary>
     private const int RereadPauseMs = 900;
 
     private const string MemoryIsShort = "gets nothing while memory is short";
@@ -42,7 +45,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     private static int LetterBatchBytes => Knob.Of(256 << 10);
 
-    /// <summary>Other queues wait while a batch is built.</summary>
+    /// <summary>The maximum batch length. Building a batch blocks other queues.</summary>
     private static int LettersPerBatch => Knob.Of(256);
 
     private readonly LinkedList<DeclaredNotes.LetterRun> _tail = [];
@@ -50,12 +53,12 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     private bool _isRunning;
     private long _chargedBytes;
 
-    /// <summary>Null unless the current batch is unread.</summary>
+    /// <summary>The current batch if it is not kept in memory; otherwise null.</summary>
     private UnreadBatch? _unread;
     private ErrorCode _refusal;
     private long _progressMs = services.Node.MonotonicMs;
 
-    /// <summary>The first letters.</summary>
+    /// <summary>The offsets of the individually listed letters, which precede the tail.</summary>
     public IReadOnlyList<long> Listed => state.Offsets;
 
     public bool IsClosed => router.IsClosed;
@@ -66,20 +69,20 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     public bool IsStuck => !IsEmpty && Node.MonotonicMs - _progressMs >= StuckAfterMs;
 
-    /// <summary>Only a target on a disk can be waiting for the space that the letters take.</summary>
+    /// <summary>Whether the target is stuck and on disk, and so may be waiting for the space that these letters occupy.</summary>
     public bool MayLackSpace => IsStuck && Target is { IsInMemory: false };
 
     /// <summary>Why its letters wait; null while they move.</summary>
     public WaitReason? Obstacle =>
         IsStuck && Fault is { } fault ? WaitReason.Other(fault).ForTarget(Topic is "" ? Target?.Name ?? "" : Topic) : null;
 
-    /// <summary>When it becomes stuck or an obstacle, on the monotonic clock.</summary>
+    /// <summary>The monotonic time at which the outbox becomes stuck or must be reported.</summary>
     public long NextCheckMs =>
         IsEmpty || Node.MonotonicMs - _progressMs >= ReportAfterMs ? long.MaxValue : _progressMs + (IsStuck ? ReportAfterMs : StuckAfterMs);
 
     public string Topic => Target?.FindWriteTopic(Node.Image)?.Name ?? "";
 
-    /// <summary>Rights and quotas have counted when the letters were routed.</summary>
+    /// <summary>Always null: permissions and quotas were applied when the letters were routed.</summary>
     public Sender? Owner => null;
 
     public WaitReason? WaitReason { get; private set; }
@@ -95,7 +98,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     private AmqpQueue? Target => services.Topology.FindQueue(state.Queue);
 
-    /// <summary>Adds a letter to the list. False if it belongs in the tail.</summary>
+    /// <summary>Adds a letter to the list. Returns false if it belongs in the tail.</summary>
     public bool TryList(long offset)
     {
         if (_tail.Count > 0 || (router.MayUseTails && IsStuck && state.Offsets.Count >= LettersPerBatch))
@@ -122,7 +125,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
             );
     }
 
-    /// <summary>Gives up all letters but those that may be on their way.</summary>
+    /// <summary>Discards all letters except those that may be in flight.</summary>
     public void Purge()
     {
         var keptCount = Math.Max(1, state.SentCount);
@@ -133,7 +136,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         }
     }
 
-    /// <summary>Begins to ship, unless it does or has nothing.</summary>
+    /// <summary>Starts sending, unless the outbox is already sending or is empty.</summary>
     public void Start()
     {
         ListTail(LettersPerBatch);
@@ -303,7 +306,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     }
 
     /// <summary>
-    /// The first letters. None if the outbox is then empty, or its first letter must stay unread. It drops those that cannot go anywhere.
+    /// Reads the next batch, and drops undeliverable letters. Returns nothing if the outbox is then empty or its first letter must stay
+    /// unread.
     /// </summary>
     private List<AmqpMessage> NextBatch(AmqpQueue? target, int countMax)
     {
@@ -328,17 +332,19 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         return batch;
     }
 
-    /// <summary>Whether so many of the first letters may stay in memory until they have arrived.</summary>
+    /// <summary>Returns whether the first letters are small enough to stay in memory until they are delivered.</summary>
     private bool Fit(int count) => router.SizeOf(state.Offsets[..count]) <= Math.Max(RoomBytes, DeadLetterRouter.KeptLetterBytesMax);
 
-    /// <summary>Returns records that stand in for the first letters.</summary>
+    /// <summary>Plans the first letters as an unread batch, and returns placeholder records.</summary>
     private List<OutgoingRecord> LeaveUnread(int count, AmqpQueue target)
     {
         _unread = new(target, count, router.SizeOf(state.Offsets[..count]));
         return [.. Enumerable.Repeat(Unread, count)];
     }
 
-    /// <summary>Null if the log has lost one, because the target would not recognise the rest.</summary>
+    /// <summary>
+    /// Reads the first letters. Returns null if the log has lost one, because the target could not deduplicate a partial batch.
+    /// </summary>
     private List<AmqpMessage>? ReadFirst(int count)
     {
         var messages = router.Compose(state.Offsets[..count]).Select(one => one.Message).OfType<AmqpMessage>().ToList();

@@ -18,33 +18,37 @@ using LogCluster.Rules;
 namespace LogCluster.QueueService.Forwarding;
 
 /// <summary>
-/// Moves the dead letters of a queue into other queues exactly once. The due messages of a delay queue take the same way.
+/// Moves the dead letters of a queue into other queues exactly once. The due messages of a delay queue use the same path.
 /// <code>
 /// 1. take      the next of the window's DeadRecords
-/// 2. route     once, into an outbox for each queue that it reaches. If only a missing right keeps it from one, it is set aside
+/// 2. route     once, into an outbox for each queue that it reaches. If only a missing permission blocks it, it is set aside
 /// 3. ship      each outbox by itself. The outboxes are stored before anything is sent, so a successor repeats the same batches
 /// 4. complete  in the window, when it has left its last outbox
 /// </code>
-/// It routes only as fast as its targets take letters. But one that is stuck does not count, so it holds up no other. It keeps offsets, and
+/// It routes only as fast as its targets accept letters, but ignores stuck targets so that they do not block others. It keeps offsets, and
 /// small letters while the node has memory to spare. It reads any other message when it needs it.
 /// <para>
-/// It runs in the turns of the queue's leader, under the lock of the window, and outboxes get there by <see cref="Steps"/>. So each write
-/// has the window and the outboxes of one moment.
+/// It runs in the turns of the queue's leader, under the lock of the window, and outboxes enter those turns through <see cref="Steps"/>.
+/// Each write is therefore a consistent snapshot of the window and the outboxes.
 /// </para>
-/// <para>Invariant: each letter either waits to be routed, is set aside, or is in as many outboxes as it counts.</para>
+/// <para>
+/// Invariant: each letter either waits to be routed, is set aside, or is in as many outboxes as it counts.
+/// </para>
 /// </summary>
 internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueStore store, ForwardServices services, Action wake)
 {
     private const int RetryPauseMs = 200;
     private const int MetadataCheckMs = 1_000;
 
-    /// <summary>A client waits no longer for the letters that it has caused.</summary>
+    /// <summary>The longest that a client waits for the delivery of dead letters that it caused.</summary>
     private const int ArrivalMsMax = 2_000;
 
-    /// <summary>An outbox that ends gives up its producer id, which its topic must remember for a day.</summary>
+    /// <summary>
+    /// The outbox count above which idle outboxes are removed. Each removal abandons a producer id, which its topic retains for a day.
+    /// </summary>
     private const int IdleOutboxesMax = 256;
 
-    /// <summary>It costs more to compose a small letter again than to keep it.</summary>
+    /// <summary>The maximum size of a cached letter. Small letters cost more to rebuild than to keep.</summary>
     public const int KeptLetterBytesMax = 2 << 10;
 
     private const int LetterBytes = 100;
@@ -53,7 +57,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     private static int LetterTurnBytes => Knob.Of(512 << 10);
 
-    /// <summary>Each write of the state lists these entries.</summary>
+    /// <summary>The maximum number of entries in outboxes that are making progress. Each state write lists them all.</summary>
     private static int MovingEntriesMax => Knob.Of(2_048);
 
     private readonly Dictionary<long, Letter> _letters = [];
@@ -62,7 +66,10 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private readonly MemoryCharge _memory = new(services.Node.Budgets.Queues.ShareOf(UserOf(queue)));
     private Queue<long> _unrouted = new();
 
-    /// <summary>The letters that lack a right. They are routed again when the ACLs or the topology have changed.</summary>
+    /// <summary>
+    /// The letters blocked by a missing permission or by the routing work limit. They are routed again when the ACLs or the topology have
+    /// changed.
+    /// </summary>
     private Queue<long> _denied = new();
     private (string Reason, object Acls, long Topology, long RetryAtMs) _denial;
     private DeliveryWindow _window = null!;
@@ -77,30 +84,28 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     public bool IsEmpty => _letters.Count == 0;
 
-    /// <summary>The user in whose share of each budget its letters count.</summary>
+    /// <summary>The user whose budget shares are charged for the letters.</summary>
     public Principal User { get; } = UserOf(queue);
 
-    /// <summary>The memory of the batches that are on their way.</summary>
+    /// <summary>The memory charge of in-flight batches.</summary>
     public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues.ShareOf(UserOf(queue)));
 
-    /// <summary>
-    /// Release 0.9.0 would send the letters of a tail again. So until the upgrade is finalized, outboxes list all letters.
-    /// </summary>
+    /// <summary>Whether outboxes may use tails. Release 0.9.0 would resend those letters, so this requires a finalized upgrade.</summary>
     public bool MayUseTails => Node.Image.OwnLevel >= FeatureLevels.OutboxTailsOwnLevel;
 
     private AmqpContext Node => services.Node;
 
     private OnwardRoute Route => new(queue, services.Topology.OptionsOf(queue.Id) ?? queue.Options, services.Topology, Node);
 
-    /// <summary>The entries of the outboxes that are not stuck.</summary>
+    /// <summary>The number of entries in outboxes that are not stuck.</summary>
     private int MovingCount => _outboxes.Values.Sum(outbox => outbox.IsStuck ? 0 : outbox.Listed.Count);
 
     /// <summary>
-    /// The further entries that the outboxes may list. Without tails a stuck outbox counts too, and may stop the routing.
+    /// The number of additional entries that the outboxes may list. Without tails a stuck outbox counts too, and may stop the routing.
     /// </summary>
     private int Room => MovingEntriesMax - (MayUseTails ? MovingCount : _outboxes.Values.Sum(outbox => outbox.Listed.Count));
 
-    /// <summary>Takes over the outboxes of the former leader, without the letters that a reset or a truncation has ended.</summary>
+    /// <summary>Restores the previous leader's outboxes, omitting letters discarded by a reset or a truncation.</summary>
     public void Attach(DeliveryWindow window)
     {
         _window = window;
@@ -127,7 +132,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         Letter Inherit(long offset) => _letters.GetValueOrDefault(offset) ?? (_letters[offset] = new(window.Find(offset)!.Reason, 0));
     }
 
-    /// <summary>Routes some letters, and runs the steps of the outboxes. Returns when it has more to do, on the monotonic clock.</summary>
+    /// <summary>Routes some letters and runs pending outbox steps. Returns the monotonic time at which more work is due.</summary>
     public long RunTurn()
     {
         TakeLetters();
@@ -142,7 +147,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         return _waiters.Count == 0 ? dueMs : Math.Min(dueMs, CheckWaiters());
     }
 
-    /// <summary>Runs an action in a turn, once the present letters have arrived or are stuck. It waits for a moment at most.</summary>
+    /// <summary>Runs an action in a later turn, once the current letters are delivered or stuck, or after a short timeout.</summary>
     public void AfterArrival(Action action) => _waiters.Add(new(action, Node.MonotonicMs + ArrivalMsMax));
 
     /// <summary>Runs the actions whose wait the last turn has ended. Call it outside the lock of the window.</summary>
@@ -155,8 +160,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     }
 
     /// <summary>
-    /// The part of a purge that ends a full disk: there it gives up the letters for stuck targets, and all that wait behind them. With
-    /// enough space they stay, because they have left the queue. Call it under the lock of the window. Returns how many have ended.
+    /// Discards blocked letters, and those queued behind them, if the disk is short of space. Otherwise a purge keeps them, because they
+    /// have already left the queue. Call it under the window's lock. Returns the number discarded.
     /// </summary>
     public long Purge()
     {
@@ -196,7 +201,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         }
     }
 
-    /// <summary>The bytes of these letters together. It reads only those that it has never read, and a lost one has none.</summary>
+    /// <summary>Returns the total size of these letters in bytes. Reads only those of unknown size; a lost letter counts as zero.</summary>
     public long SizeOf(List<long> offsets)
     {
         if (offsets.FindAll(offset => _letters[offset].SizeBytes is null) is [_, ..] unread)
@@ -204,7 +209,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         return offsets.Sum(offset => (long)_letters[offset].SizeBytes!.Value);
     }
 
-    /// <summary>The headers by which Kafka's tools know a dead letter (KIP-1191). Trace and redrive follow them.</summary>
+    /// <summary>Returns the origin headers that identify a dead letter to Kafka tools (KIP-1191). Trace and redrive use them.</summary>
     public List<RecordHeader> OriginOf(long offset)
     {
         return queue.IsInMemory || _letters[offset].Reason == DeathReason.Due
@@ -221,10 +226,10 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         static RecordHeader Header(string name, string value) => RecordHeader.OfText(QueueHeaders.DeadLetterPrefix + name, value);
     }
 
-    /// <summary>A letter has moved from the tail of an outbox into its list.</summary>
+    /// <summary>Records that a letter has moved from the tail of an outbox into its list.</summary>
     public void OnListed(long offset, DeadLetterOutbox outbox) => _letters[offset].Tails!.Remove(outbox);
 
-    /// <summary>A letter has left an outbox.</summary>
+    /// <summary>Records that a letter has left an outbox, and completes the letter if that was its last outbox.</summary>
     public void OnLeft(long offset, bool hasArrived)
     {
         var letter = _letters[offset];
@@ -283,7 +288,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private long NextRouteMs() =>
         _unrouted.TryPeek(out var first) && Room > 0 ? Math.Max(_routeAtMs, _letters[first].NotBeforeMs) : long.MaxValue;
 
-    /// <summary>The letters keep their order. Many are tried less often, because each must be read again.</summary>
+    /// <summary>
+    /// Requeues denied letters, in order, after an ACL or topology change. The backoff grows with their number, because each is reread.
+    /// </summary>
     private void RetryDenied()
     {
         if (_denied.Count == 0 || Node.MonotonicMs < _denial.RetryAtMs)
@@ -372,7 +379,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             _window.CompleteArchiving(offset, letter.Reason, hasDeadLetter);
     }
 
-    /// <summary>Logs why letters wait, once for each reason, and has it stored, so that the cluster's health check names it.</summary>
+    /// <summary>Logs why letters are blocked whenever the reason changes, and stores the reason for the cluster health check.</summary>
     private void ReportObstacle()
     {
         var reason =
@@ -386,7 +393,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         (_waitReason, _window.Dead.WaitReason, _window.Dead.HasChanges) = (reason, reason, true);
     }
 
-    /// <summary>Letters that come later do not prolong a wait. Returns when the next one gives up.</summary>
+    /// <summary>Marks completed waits and returns the next wait deadline. Later letters do not extend a wait.</summary>
     private long CheckWaiters()
     {
         var untakenCount = _window.Settings.HasRouter ? _window.Dead.WaitingCount : 0;
@@ -430,18 +437,18 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         public AmqpMessage? Kept { get; set; }
 
-        /// <summary>Null until this leader has read it.</summary>
+        /// <summary>The letter's size; null until this leader has read it.</summary>
         public int? SizeBytes { get; set; }
     }
 
     private sealed record Waiter(Action Action, long EndMs)
     {
-        /// <summary>The wait ends when so many letters are finished.</summary>
+        /// <summary>The number of completed letters at which the wait ends.</summary>
         public long? FinishedCount { get; set; }
 
         public bool IsOver { get; set; }
     }
 }
 
-/// <summary>The parts of a node through which letters leave.</summary>
+/// <summary>The node services used to forward dead letters and due messages.</summary>
 internal sealed record ForwardServices(AmqpContext Node, TopologyCache Topology, WriterTable Writers);

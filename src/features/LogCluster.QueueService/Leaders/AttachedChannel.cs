@@ -4,7 +4,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.QueueService.Leaders;
 
-/// <summary>A channel of any node, as the leader of a queue knows it.</summary>
+/// <summary>The leader-side state of a channel on any node.</summary>
 internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
 {
     public Uuid Id => id;
@@ -13,7 +13,7 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
 
     public int Epoch { get; set; }
 
-    /// <summary>All its updates up to this serial number are applied.</summary>
+    /// <summary>The serial number up to which all of the channel's updates have been applied.</summary>
     public long Serial { get; set; }
 
     public Dictionary<int, QueueConsumer> Consumers { get; } = [];
@@ -21,11 +21,13 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
     /// <summary>The report that is being filled, and the size of its messages.</summary>
     public (QueueReport? Report, int Bytes) Open { get; set; }
 
-    /// <summary>False for a requeue that was applied before. Its message may be on the way to the channel again.</summary>
+    /// <summary>
+    /// Returns whether to apply a settlement. A duplicate requeue is skipped, because its message may already be in flight again.
+    /// </summary>
     public bool IsNew(QueueUpdate.SettledMessage settled) => settled.FirstSerial == 0 || settled.FirstSerial > Serial;
 }
 
-/// <summary>A consumer, as the leader of a queue knows it. Credit and deliveries count from the start of its channel's epoch.</summary>
+/// <summary>The leader-side state of a consumer. Credit and deliveries count from the start of its channel's epoch.</summary>
 internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExclusive, long priority)
 {
     public int Id => id;
@@ -40,24 +42,27 @@ internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExcl
 
     public (long Count, long Bytes) Sent { get; set; }
 
-    /// <summary>The count up to which its prefetch has room, also while it takes no more bytes.</summary>
+    /// <summary>The delivery count that the prefetch allows, even while the consumer has no byte credit.</summary>
     public long ReservedMax { get; set; }
 
     public PrefetchRoom Room { get; } = new();
 
     public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
 
-    /// <summary>Its place among those that take turns.</summary>
+    /// <summary>The consumer's node in the round-robin list.</summary>
     public LinkedListNode<QueueConsumer> Turn => field ??= new(this);
 }
 
-/// <summary>A new leader takes the consumers in this order, so that a fail-over takes no right from any. The numbers travel.</summary>
+/// <summary>
+/// The consumer lifecycle states. A new leader registers consumers in this order, so a failover preserves their precedence. The numeric
+/// values are part of the wire format.
+/// </summary>
 internal enum ConsumerStatus : sbyte
 {
-    /// <summary>It has got messages.</summary>
+    /// <summary>The consumer has received messages.</summary>
     Active,
 
-    /// <summary>A leader has accepted it.</summary>
+    /// <summary>A leader has accepted the consumer.</summary>
     Accepted,
     New,
 }

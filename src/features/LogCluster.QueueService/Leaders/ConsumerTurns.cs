@@ -1,8 +1,8 @@
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// Decides which consumer of a queue gets the next message. They take turns, as in RabbitMQ: one without credit at its turn leaves the
-/// line, and joins its end when it has credit again. Those of a higher priority stand before all others. Not thread-safe.
+/// Selects the consumer for the next message, round-robin as in RabbitMQ. A consumer without credit at its turn leaves the rotation, and
+/// rejoins at the end when it gets credit. Higher priorities come first. Not thread-safe.
 /// </summary>
 /// <param name="hasSingleActive">Only one consumer gets messages until it leaves: the oldest of the highest priority.</param>
 internal sealed class ConsumerTurns(bool hasSingleActive)
@@ -15,7 +15,7 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
 
     public bool HasLine => _line.Count > 0;
 
-    /// <summary>False if it or another consumer wants the queue alone.</summary>
+    /// <summary>Adds a consumer. Returns false on a conflict over exclusive access.</summary>
     public bool TryAdd(QueueConsumer consumer)
     {
         if (_byAge is [{ IsExclusive: true }] || (consumer.IsExclusive && (hasSingleActive || Count > 0)))
@@ -37,7 +37,7 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
             Line(_active);
     }
 
-    /// <summary>Puts a consumer into the line, unless it is there.</summary>
+    /// <summary>Adds an active consumer to the rotation, unless it is already there.</summary>
     public void Line(QueueConsumer consumer)
     {
         if (consumer.Turn.List is not null || (hasSingleActive && consumer != _active))
@@ -51,10 +51,10 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
             _line.AddAfter(before, consumer.Turn);
     }
 
-    /// <summary>A message has come to its turn, and no consumer has credit for it.</summary>
+    /// <summary>Clears the rotation, because a message is ready and no consumer has credit.</summary>
     public void PassAll() => _line.Clear();
 
-    /// <summary>The credit of the line, up to these limits.</summary>
+    /// <summary>Returns the total credit of the consumers in the rotation, capped at these limits.</summary>
     public (int Count, long Bytes) Demand(int countMax, long bytesMax)
     {
         (long Count, long Bytes) sum = default;
@@ -67,7 +67,7 @@ internal sealed class ConsumerTurns(bool hasSingleActive)
         return ((int)Math.Min(sum.Count, countMax), Math.Min(sum.Bytes, bytesMax));
     }
 
-    /// <summary>The number of messages that the prefetches have room for, up to this limit.</summary>
+    /// <summary>Returns the number of free prefetch slots, capped at this limit.</summary>
     public long CountReserved(long countMax)
     {
         var count = 0L;

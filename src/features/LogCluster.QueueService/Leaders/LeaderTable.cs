@@ -11,7 +11,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
-/// The queues that this node leads. A message for one starts its leader, and so does <see cref="StartAll"/>. Thread-safe.
+/// Starts and tracks the queue leaders on this node. A leader starts on its first message or in <see cref="StartAll"/>. Thread-safe.
 /// </summary>
 internal sealed class LeaderTable(
     TopologyCache topology,
@@ -32,7 +32,7 @@ internal sealed class LeaderTable(
     private readonly Dictionary<Uuid, Dictionary<int, QueueLeader>> _byQueue = [];
     private long _endedCount;
 
-    /// <summary>Rises whenever a leader ends, or cannot start.</summary>
+    /// <summary>The number of leaders that have stopped or failed to start.</summary>
     public long EndedCount => Volatile.Read(ref _endedCount);
 
     public List<QueueLeader> All
@@ -62,7 +62,7 @@ internal sealed class LeaderTable(
         }
     }
 
-    /// <summary>Samples the rates and looks for steps of the clock on behalf of all leaders, so that they can sleep.</summary>
+    /// <summary>Samples rates and detects wall clock jumps for all leaders, so that idle leaders can sleep.</summary>
     public async Task WatchAsync()
     {
         var wallClock = new WallClockWatch(node.Time);
@@ -76,7 +76,7 @@ internal sealed class LeaderTable(
         }
     }
 
-    /// <summary>The figures of these queues, from those leaders on this node that respond in time.</summary>
+    /// <summary>Returns statistics for these queues from the local leaders that respond in time.</summary>
     public async Task<List<SurveyResult.LeaderFacts>> DescribeAsync(List<Uuid> queues)
     {
         var leaders =
@@ -91,7 +91,7 @@ internal sealed class LeaderTable(
         return [.. results.OfType<SurveyResult.LeaderFacts>()];
     }
 
-    /// <summary>Has all leaders store how far they have delivered, because the node stops. It waits for a moment at most.</summary>
+    /// <summary>Makes all leaders store their delivery progress before shutdown, within a short timeout.</summary>
     public Task DrainAsync() => AskAsync<bool>(All, (leader, result) => leader.TryDrain(result), DrainTimeout);
 
     public void Stop(Uuid queue)
@@ -126,7 +126,7 @@ internal sealed class LeaderTable(
         }
     }
 
-    /// <summary>A leader that does not respond in time has the default as its result.</summary>
+    /// <summary>Sends a request to each leader and collects the results. A leader that times out yields the default value.</summary>
     private async Task<List<T?>> AskAsync<T>(
         IEnumerable<QueueLeader?> leaders,
         Func<QueueLeader, TaskCompletionSource<T?>, bool> ask,
@@ -150,7 +150,9 @@ internal sealed class LeaderTable(
         return await results.Select(result => result.Task).InOrderAsync();
     }
 
-    /// <summary>The next leader may not know yet that it is one. Without the marks it only flags a few messages too many.</summary>
+    /// <summary>
+    /// Sends the delivery marks to the next leader, retrying while it takes over. Without them it only flags a few extra redeliveries.
+    /// </summary>
     private async Task HandOverAsync(AmqpQueue queue, int partition, MarksHandover marks)
     {
         var handover = new QueueHandover

@@ -6,7 +6,7 @@ namespace LogCluster.QueueService.Leaders;
 /// </summary>
 internal sealed class PrefetchRoom
 {
-    /// <summary>Further slots join the newest run, which then counts as younger than it is.</summary>
+    /// <summary>The maximum number of tracked runs. Further slots join the newest run, which then counts as younger than it is.</summary>
     private const int RunsMax = 16;
 
     private readonly List<(long Count, long SinceMs)> _runs = [];

@@ -13,27 +13,29 @@ namespace LogCluster.QueueService.Leaders;
 /// The channels that are attached to one partition of a queue, with their consumers and credit. It turns their updates into commands for
 /// the <see cref="DeliveryWindow"/>, which alone knows who holds a message, and turns deliveries into reports. Not thread-safe.
 /// <para>
-/// All that it knows of a channel is soft state. When messages between them may have been lost, the channel begins a new epoch. It lists
-/// its consumers, the messages that its client holds, and the settlements that are not stored yet. Any other message that was sent to it
-/// was lost on the way, and goes back.
+/// All channel state here is soft state. When messages between them may have been lost, the channel begins a new epoch. It lists its
+/// consumers, the messages that its client holds, and the settlements that are not stored yet. Any other message that was sent to it was
+/// lost in transit, and is requeued.
 /// </para>
-/// <para>Invariant: only an attached channel holds messages.</para>
+/// <para>
+/// Invariant: only an attached channel holds messages.
+/// </para>
 /// </summary>
 internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpContext node)
 {
-    /// <summary>A channel keeps its messages for so long after its link broke.</summary>
+    /// <summary>How long a channel keeps its unacknowledged messages after its link breaks.</summary>
     private const int GracePeriodMs = 10_000;
 
     private const int RereadAfterMs = 1_000;
 
-    /// <summary>basic.get waits so long for a download, and then says that the queue is empty.</summary>
+    /// <summary>How long basic.get waits for a download before it reports an empty queue.</summary>
     private const int DownloadPatienceMs = 5_000;
 
     private static int DeliveriesPerTurn => Knob.Of(1_024);
 
     private static int DeliveryTurnBytes => Knob.Of(512 << 10);
 
-    /// <summary>Keeps encoded reports off the heap of large objects.</summary>
+    /// <summary>The target report size, which keeps encoded reports off the large object heap.</summary>
     private static int ReportBytes => Knob.Of(48 << 10);
 
     private readonly ConsumerTurns _turns = new(new QueueArguments(queue.Arguments).HasSingleActiveConsumer);
@@ -45,16 +47,16 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private readonly List<Delivery> _unread = [];
     private long _rereadAtMs = long.MinValue;
 
-    /// <summary>The last read has missed a download, whose end also ends the pause.</summary>
+    /// <summary>Whether the last read is waiting for a download, whose completion ends the backoff.</summary>
     private bool _rereadsAfterDownload;
     private long _patienceEndMs = long.MaxValue;
 
-    /// <summary>The lowest <see cref="PrefetchRoom.SinceMs"/>, or less. <see cref="ExpireUnreserved"/> raises it.</summary>
+    /// <summary>A lower bound on every consumer's <see cref="PrefetchRoom.SinceMs"/>. <see cref="ExpireUnreserved"/> raises it.</summary>
     private long _roomSinceMs = long.MaxValue;
 
     public int ConsumerCount => _turns.Count;
 
-    /// <summary>At the last dispatch a consumer had credit for a message, but the delivery mark was not stored yet.</summary>
+    /// <summary>Whether the last dispatch had credit for a message whose delivery mark was not stored yet.</summary>
     public bool WaitsForMark { get; private set; }
 
     public QueueMeter Meter { get; } = new(store, node.MonotonicMs);
@@ -62,10 +64,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>The channels whose settlements are not being stored yet.</summary>
     public HashSet<AttachedChannel> Unstored { get; } = [];
 
-    /// <summary>Says whether a node has one of the channels.</summary>
+    /// <summary>A predicate that tests whether a node hosts one of the channels.</summary>
     public Func<NodeId, bool> HasChannelOn => field ??= peer => _channels.Values.Any(channel => channel.Node == peer);
 
-    /// <summary>False if the update is out of date.</summary>
+    /// <summary>Applies a channel's update. Returns false if its epoch is stale.</summary>
     public bool TryUpdate(NodeId from, QueueUpdate update)
     {
         var channel = _channels.GetValueOrDefault(update.Attachment);
@@ -108,7 +110,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return true;
     }
 
-    /// <summary>Delivers some messages. False if another call would do nothing.</summary>
+    /// <summary>Delivers some messages. Returns false if another call would do nothing.</summary>
     public bool Dispatch()
     {
         var hasMore = store.Drive(Choose);
@@ -117,13 +119,13 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return hasMore || hasChosen;
     }
 
-    /// <summary>Tells the window how many waiting messages its consumers have room for. Call it before a look at its length.</summary>
+    /// <summary>Updates the window's count of ready messages that fit into prefetches. Call it before checking the queue length.</summary>
     public void Reserve(DeliveryWindow window) =>
         window.Consumers.ReservedCount = window.Settings is { Length: not null, IsHeld: false }
             ? _turns.CountReserved(window.ReadyCount)
             : 0;
 
-    /// <summary>Expires the first messages if no consumer had room for them in time. True if any has expired.</summary>
+    /// <summary>Expires the first messages if no consumer had room for them in time. Returns true if any has expired.</summary>
     public bool ExpireUnreserved(DeliveryWindow window)
     {
         if (window.NextExpiryMs == long.MaxValue)
@@ -205,14 +207,14 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             Drop(channel);
     }
 
-    /// <summary>When it has work without any other cause, on the monotonic clock.</summary>
+    /// <summary>Returns the monotonic time of the next timer-driven work.</summary>
     public long NextDueMs() =>
         Math.Min(
             Math.Min(IfAhead(_rereadAtMs), IfAhead(_patienceEndMs)),
             _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue
         );
 
-    /// <summary>Notifies all channels that this leader ends.</summary>
+    /// <summary>Notifies all channels that this leader is stopping.</summary>
     public void Close()
     {
         foreach (var channel in _channels.Values)
@@ -313,7 +315,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         ReportTo(channel).IsLost = true;
     }
 
-    /// <summary>Gives the next messages to the consumers whose turn it is. True if the log has more for them.</summary>
+    /// <summary>Assigns the next messages to consumers, round-robin. Returns true if the log has more for them.</summary>
     private bool Choose(DeliveryWindow window)
     {
         WaitsForMark = false;
@@ -382,7 +384,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     }
 
     /// <summary>
-    /// Reads the chosen messages outside the window's lock. Those that it cannot read end or go back, and so does their credit.
+    /// Reads the assigned messages outside the window's lock and reports them. Unreadable messages are discarded or requeued, and their
+    /// credit is refunded.
     /// </summary>
     private void ReadAndReport()
     {
@@ -461,12 +464,12 @@ internal enum GetOutcome
 {
     Answered,
 
-    /// <summary>It has found only dead or lost messages so far.</summary>
+    /// <summary>Only dead or lost messages were found so far, so the caller must retry.</summary>
     MustReadOn,
 
-    /// <summary>The store wakes the leader when the delivery mark is stored.</summary>
+    /// <summary>The delivery mark is not stored yet. The store wakes the leader when it is.</summary>
     WaitsForMark,
 
-    /// <summary>The store wakes the leader when the next message has come from the bucket.</summary>
+    /// <summary>The next message is being downloaded. The store wakes the leader when it arrives.</summary>
     WaitsForDownload,
 }

@@ -14,33 +14,33 @@ namespace LogCluster.QueueService.Leaders;
 /// The loop of one partition of a queue, on the node that leads it or has it in memory. It sleeps until something happens. The leader of
 /// partition 0 also deletes a queue that is auto-delete or has expired. Any thread may post.
 /// <code>
-/// 1. commands   updates of channels, questions, and the results of writes
+/// 1. commands   updates of channels, requests, and the results of writes
 /// 2. dispatch   consumers get all that they have credit for
-/// 3. limits     the window gives up the messages that have expired or are too many
-/// 4. answers    to basic.get and to inquiries, which so see the effects of the steps before
-/// 5. route      dead letters go on, and the changes are stored when that is due
+/// 3. limits     the window discards the messages that have expired or are too many
+/// 4. respond    to basic.get and to inquiries, which then see the effects of the steps before
+/// 5. route      dead letters are forwarded, and the changes are stored when that is due
 /// </code>
 /// </summary>
 internal sealed class QueueLeader
 {
-    /// <summary>After a fail-over, channels have so long to say which messages they hold, before those go to others.</summary>
+    /// <summary>How long channels have after a failover to claim their unacknowledged messages before those are redelivered.</summary>
     private const int TakeoverMs = 500;
 
-    /// <summary>Acknowledgements gather for so long, and share one write. Their channels keep them until then.</summary>
+    /// <summary>How long acknowledgements are batched into one write. Their channels retain them until then.</summary>
     private const int StoreDelayMs = 50;
 
-    /// <summary>With priorities, each write lists all open messages. The delay grows by a millisecond for each hundred.</summary>
+    /// <summary>The open messages per extra millisecond of write delay. In a priority queue, each write lists all open messages.</summary>
     private const int ListedPerMs = 100;
 
-    /// <summary>An auto-delete queue outlasts the node of its last consumer by so long, because that consumer may reconnect.</summary>
+    /// <summary>How long an auto-delete queue survives the loss of its last consumer's node, so that the consumer can reconnect.</summary>
     private const int ReconnectMs = 10_000;
 
     private const int DeletionRetryMs = 1_000;
 
-    /// <summary>Inquiries wait so long for deliveries that wait for their mark.</summary>
+    /// <summary>How long requests wait for deliveries whose delivery mark is not stored yet.</summary>
     private const int MarkPatienceMs = 1_000;
 
-    /// <summary>Expiry is by the wall clock, which may step.</summary>
+    /// <summary>The longest sleep before an expiry check, because expiry uses the wall clock, which may jump.</summary>
     private const int ExpirySleepMsMax = 30_000;
 
     private readonly AmqpQueue _queue;
@@ -59,7 +59,7 @@ internal sealed class QueueLeader
     private volatile bool _isStopped;
     private bool _isStoring;
 
-    /// <summary>A channel closes, and must not do so before its dead letters have arrived.</summary>
+    /// <summary>Whether a closing channel is waiting for the next write and for the delivery of its dead letters.</summary>
     private bool _isUrgent;
     private bool _hadConsumers;
     private long? _expiresMs;
@@ -82,7 +82,7 @@ internal sealed class QueueLeader
 
     public QueueMeter Meter => _consumers.Meter;
 
-    /// <summary>For the next leader, once this one has ended; null if there is nothing to hand over.</summary>
+    /// <summary>The delivery marks for the next leader, set when this leader stops; null if there are none.</summary>
     public MarksHandover? Handover { get; private set; }
 
     private bool IsOpen => !_isStopped && !_store.IsClosed;
@@ -115,10 +115,10 @@ internal sealed class QueueLeader
 
     public void OnOptionsChanged() => _inbox.TryPost(new Command.FollowOptions());
 
-    /// <summary>A leader that ends first, or cannot open its store, gives no result.</summary>
+    /// <summary>Requests the queue's statistics. The result is null if the leader stops first or cannot open its store.</summary>
     public bool TryDescribe(TaskCompletionSource<SurveyResult.LeaderFacts?> result) => _inbox.TryPost(new Command.Describe(result));
 
-    /// <summary>The node stops. The leader delivers nothing new, and completes the task when it has stored how far it has come.</summary>
+    /// <summary>Requests a drain for shutdown. The leader stops delivering, and completes the task once its progress is stored.</summary>
     public bool TryDrain(TaskCompletionSource<bool> isStored) => _inbox.TryPost(new Command.Drain(isStored));
 
     public void Wake() => _inbox.TryPost(Command.Wake);
@@ -129,7 +129,7 @@ internal sealed class QueueLeader
         Wake();
     }
 
-    /// <summary>Runs until it is stopped or its store closes. False if the store could not be opened.</summary>
+    /// <summary>Runs until it is stopped or its store closes. Returns false if the store could not be opened.</summary>
     public async Task<bool> RunAsync()
     {
         try
@@ -356,7 +356,7 @@ internal sealed class QueueLeader
         }
     }
 
-    /// <summary>A million messages that expire at once take many turns, between which channels and other queues go on.</summary>
+    /// <summary>Enforces TTL and length limits in bounded rounds, so that a mass expiry does not block channels or other queues.</summary>
     private async ValueTask EnforceLimitsAsync()
     {
         const int RoundsMax = 16;
@@ -371,7 +371,7 @@ internal sealed class QueueLeader
         Wake();
     }
 
-    /// <summary>Shows the window its first messages and its length, so that it can give some up. True if there may be more.</summary>
+    /// <summary>Loads the queue's head and length, and discards expired or excess messages. Returns true if there may be more.</summary>
     private bool EnforceLimits(DeliveryWindow window)
     {
         var hasMore = _store.Fill(window, FillRequest.Head with { Measures = true });
@@ -451,7 +451,7 @@ internal sealed class QueueLeader
             return _store.StoreAsync();
         });
 
-    /// <summary>Routes dead letters, and notes what must be stored. Returns when the window or the router has more to do.</summary>
+    /// <summary>Routes dead letters and schedules the next state write. Returns the monotonic time at which more work is due.</summary>
     private long EndTurn(DeliveryWindow window)
     {
         var (monotonicMs, dueMs) = (_node.MonotonicMs, _router.RunTurn());
@@ -529,7 +529,7 @@ internal sealed class QueueLeader
     /// <summary>A request of another thread to the loop.</summary>
     private record Command
     {
-        /// <summary>Only asks for a turn.</summary>
+        /// <summary>A command that only wakes the loop.</summary>
         public static readonly Command Wake = new();
 
         public sealed record Receive(Incoming Message) : Command;
@@ -542,7 +542,7 @@ internal sealed class QueueLeader
 
         public sealed record Drain(TaskCompletionSource<bool> IsStored) : Command;
 
-        /// <summary>A write has ended. It had the settlements of these updates, and so many steps of the router.</summary>
+        /// <summary>The result of a state write, with the channel updates and the number of router steps that it covered.</summary>
         public sealed record Stored(List<(AttachedChannel Channel, long Serial)> Serials, long StepCount, bool IsUrgent, bool IsStored)
             : Command;
     }

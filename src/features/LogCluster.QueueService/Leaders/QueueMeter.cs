@@ -8,7 +8,7 @@ namespace LogCluster.QueueService.Leaders;
 /// </summary>
 internal sealed class QueueMeter
 {
-    /// <summary>A rate covers between one and two of these.</summary>
+    /// <summary>The sampling interval. A rate covers one to two intervals.</summary>
     public const int SampleIntervalMs = 5_000;
 
     private readonly long[] _totals = new long[Enum.GetValues<QueueEvent>().Length];
@@ -47,7 +47,9 @@ internal sealed class QueueMeter
         }
     }
 
-    /// <summary>The end of the store also counts the records of Kafka's producers.</summary>
+    /// <summary>
+    /// Returns the event totals. Publishes are derived from the end offset, so they include records from Kafka producers.
+    /// </summary>
     private long[] Totals()
     {
         _totals[(int)QueueEvent.Publish] = _store.EndOffset - _firstOffset;
@@ -55,7 +57,7 @@ internal sealed class QueueMeter
     }
 }
 
-/// <summary>The names are those of RabbitMQ's statistics. The numbers travel.</summary>
+/// <summary>The counted queue events, named as in RabbitMQ's statistics. The numeric values are part of the wire format.</summary>
 internal enum QueueEvent
 {
     Publish,

@@ -2,10 +2,12 @@ using LogCluster.Protocol;
 
 namespace LogCluster.QueueService.Links;
 
-/// <summary>Numbers the messages between nodes and the records of the topology. The numbers are stored, so the list only grows.</summary>
+/// <summary>
+/// Encodes and decodes inter-node messages and topology records by type id. The ids are persisted, so the list is append-only.
+/// </summary>
 internal static class MessageKinds
 {
-    /// <summary>A response that says that the node cannot serve the call now.</summary>
+    /// <summary>The type id of an empty response, which means that the node cannot serve the call now.</summary>
     private const sbyte None = -1;
 
     private static readonly (Type Type, Func<IMessage, byte[]> Encode, Func<ReadOnlyMemory<byte>, IMessage?> Decode)[] All =
@@ -42,7 +44,7 @@ internal static class MessageKinds
         return ((sbyte)kind, All[kind].Encode(message));
     }
 
-    /// <summary>Decodes a copy of the bytes. Null if they are malformed, or of a later version's kind.</summary>
+    /// <summary>Decodes a copy of the bytes. Returns null if they are malformed, or of a later version's kind.</summary>
     public static IMessage? Decode(sbyte kind, ReadOnlySpan<byte> bytes) =>
         kind >= 0 && kind < All.Length ? All[kind].Decode(bytes.ToArray()) : null;
 

@@ -18,19 +18,22 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     private readonly Dictionary<NodeId, PeerLink> _peers = [];
     private readonly Dictionary<long, (NodeId Peer, TaskCompletionSource<IMessage?> Response)> _calls = [];
 
-    /// <summary>Starts at random, so that a response to an earlier start of this node fits no call.</summary>
+    /// <summary>The last call id. It starts at a random value, so that a response from before a restart matches no call.</summary>
     private long _lastCallId = (long)node.NewNumber() << 30;
 
     public void Send(NodeId to, IMessage message) => Post(to, callId: 0, message);
 
-    /// <summary>Makes sure that a node knows this node's current stream, and so takes all earlier ones for broken.</summary>
+    /// <summary>Announces the current stream to a peer, so that the peer treats all earlier streams as broken.</summary>
     public void Announce(NodeId to)
     {
         if (to != node.Self && PeerOf(to).IsSilent)
             Post(to, callId: 0, message: null);
     }
 
-    /// <summary>Null if the node cannot be reached or cannot serve the call. It may have carried it out all the same.</summary>
+    /// <summary>
+    /// Sends a request and awaits the response. Returns null if the peer is unreachable or cannot serve it; it may still have been
+    /// executed.
+    /// </summary>
     public async Task<TResponse?> CallAsync<TResponse>(NodeId to, IMessage request)
         where TResponse : class
     {
@@ -55,14 +58,14 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
             await backlog.AcquireAsync(0);
     }
 
-    /// <param name="response">Null has the caller try again.</param>
+    /// <param name="response">The response, or null to make the caller retry.</param>
     public void Respond(Incoming call, IMessage? response)
     {
         if (call.CallId > 0)
             Post(call.From, -call.CallId, response);
     }
 
-    /// <summary>Takes a frame of another node. False if that node must begin a new stream.</summary>
+    /// <summary>Processes a frame from another node. Returns false if that node must begin a new stream.</summary>
     public bool Receive(ReadOnlyMemory<byte> bytes) =>
         VersionPrefix.Decode<LinkFrame>(bytes) is { } frame
         && frame.Sender != node.Self.Value
@@ -72,7 +75,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     /// <inheritdoc cref="PeerLink.RunsKafka"/>
     public bool RunsKafka(NodeId broker) => broker != node.Self && PeerOf(broker).RunsKafka;
 
-    /// <summary>The live brokers that run release 0.9.0. Null if one does not say which program it runs.</summary>
+    /// <summary>Returns the live brokers that run release 0.9.0, or null if any broker's software cannot be determined.</summary>
     public async Task<List<NodeId>?> TryFindFirstReleaseAsync()
     {
         var found = new List<NodeId>();
@@ -92,7 +95,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         return found;
     }
 
-    /// <summary>Ends the calls that wait.</summary>
+    /// <summary>Fails all pending calls.</summary>
     public void Stop() => EndCalls(_ => true);
 
     public void FollowMetadata()
@@ -183,12 +186,12 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
 /// <param name="CallId">0 unless the sender waits for a response.</param>
 internal sealed record Incoming(NodeId From, long CallId, IMessage Body);
 
-/// <summary>Gets what arrives over the links, on any thread. It must only pass it on, and never wait.</summary>
+/// <summary>Receives link messages on any thread. Implementations must only hand them off, and never block.</summary>
 internal interface ILinkReceiver
 {
     void OnMessage(Incoming message);
 
-    /// <summary>Messages to or from this node may have been lost.</summary>
+    /// <summary>Signals that messages to or from this node may have been lost.</summary>
     /// <param name="isGone">The controller has fenced it, or it has restarted.</param>
     void OnBreak(NodeId peer, bool isGone);
 }

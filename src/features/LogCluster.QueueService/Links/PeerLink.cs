@@ -11,10 +11,10 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Links;
 
 /// <summary>
-/// The two streams of frames between this node and another. One frame at a time is under way, in a tagged field of a request between
-/// brokers, and takes all messages that have gathered. The sender repeats a frame for a while, and the receiver drops a repeated one.
-/// After that the sender drops all that waits and begins a new stream, from which the receiver learns of the break. A node of
-/// Kafka would log an error for each frame, so it gets none: its stream breaks at once. Thread-safe.
+/// The two frame streams between this node and a peer. One frame is in flight at a time, in a tagged field of an inter-broker request, and
+/// batches the queued messages. The sender retries a frame for a limited time, and the receiver drops duplicates. The sender then drops its
+/// queue and starts a new stream, which signals the break to the receiver. A Kafka broker would log an error for each frame, so it gets
+/// none and its stream breaks immediately. Thread-safe.
 /// </summary>
 internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router, AmqpContext node)
 {
@@ -26,7 +26,9 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     private readonly Lock _sending = new();
     private readonly Lock _receiving = new();
 
-    /// <summary>Those who send bodies look at <see cref="Backlog"/> first, or have their memory from a budget.</summary>
+    /// <summary>
+    /// The send queue. Senders of message bodies bound it by checking <see cref="Backlog"/> first or by using a memory budget.
+    /// </summary>
     private readonly Queue<LinkFrame.Entry> _waiting = new();
 
     private readonly long _ownEpoch = node.Image.Brokers.GetValueOrDefault(node.Self)?.Epoch ?? 0;
@@ -38,22 +40,22 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     /// <summary>The stream of the peer, with the sequence of its next frame; null until it has sent one.</summary>
     private ((long BrokerEpoch, int Generation) Stream, long Sequence)? _expected;
 
-    /// <summary>The newest registration of the peer at which it was found to run Kafka, and the same for LogCluster; -1 for none.</summary>
+    /// <summary>The latest broker epochs at which the peer was found to run Kafka and LogCluster, respectively; -1 for none.</summary>
     private long _kafkaEpoch = -1;
     private long _logClusterEpoch = -1;
 
-    /// <summary>The peer has stated its version at that registration, which release 0.9.0 does not.</summary>
+    /// <summary>Whether the peer reported its version in that broker epoch. Release 0.9.0 does not.</summary>
     private volatile bool _statesVersion;
 
     /// <summary>Counts the encoded messages that wait for a frame.</summary>
     public MemoryBudget Backlog { get; } = new("link", Knob.Of(4 << 20, min: 16 << 10, name: "LinkBacklogBytes"));
 
-    /// <summary>False until a message for the peer has made this node ask.</summary>
+    /// <summary>Whether the peer is known to run Kafka. False until the first message to the peer triggers the check.</summary>
     public bool RunsKafka => PeerEpoch == Volatile.Read(ref _kafkaEpoch);
 
     private long? PeerEpoch => node.Image.Brokers.GetValueOrDefault(peer)?.Epoch;
 
-    /// <summary>The peer has got no frame of the current stream yet, and none is on its way.</summary>
+    /// <summary>Whether nothing has been sent or queued on the current stream.</summary>
     public bool IsSilent
     {
         get
@@ -63,10 +65,12 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         }
     }
 
-    /// <summary>A peer that has sent something may wait for a lost message, so even an empty frame must tell it of the break.</summary>
+    /// <summary>
+    /// Whether the peer must be notified of a break, even by an empty frame. A peer that has sent something may be awaiting a lost message.
+    /// </summary>
     private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
 
-    /// <summary>Whether the peer runs release 0.9.0. Throws <see cref="IOException"/> if it does not say.</summary>
+    /// <summary>Whether the peer runs release 0.9.0. Throws <see cref="IOException"/> if that cannot be determined.</summary>
     public async Task<bool> RunsFirstReleaseAsync() => await RunsLogClusterAsync() && !_statesVersion;
 
     public void Send(LinkFrame.Entry entry)
@@ -95,7 +99,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         }
     }
 
-    /// <summary>Called by the metadata loader.</summary>
+    /// <summary>Breaks the link if the peer was fenced or has restarted. Called by the metadata loader.</summary>
     public void FollowMetadata()
     {
         var former = _registration;
@@ -178,7 +182,9 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         return false;
     }
 
-    /// <summary>Asks the peer once for each of its registrations. Throws <see cref="IOException"/> if it does not say.</summary>
+    /// <summary>
+    /// Returns whether the peer runs LogCluster, cached per broker epoch. Throws <see cref="IOException"/> if that cannot be determined.
+    /// </summary>
     private async ValueTask<bool> RunsLogClusterAsync()
     {
         var epoch = PeerEpoch ?? throw new IOException($"Broker {peer} is not registered.");

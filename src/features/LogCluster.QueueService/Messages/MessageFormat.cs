@@ -7,24 +7,24 @@ using LogCluster.Records;
 
 namespace LogCluster.QueueService.Messages;
 
-/// <summary>Finds the head of a message in its record, and the facts by which its queue treats it.</summary>
+/// <summary>Extracts the AMQP message head from a record, and the timestamp, TTL and priority that the queue needs.</summary>
 internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : IMessageFormat
 {
-    /// <summary>Has the head of the message, so a consumer of AMQP gets exactly what was published.</summary>
+    /// <summary>The record header that stores the message head, so that AMQP consumers receive exactly what was published.</summary>
     public const string HeadHeader = AmqpMessage.HeadHeader;
 
-    /// <summary>When a delayed message is due, on the wall clock.</summary>
+    /// <summary>The record header that stores a delayed message's due time, in wall clock milliseconds.</summary>
     public const string DueHeader = "amqp.due";
 
     public static MessageFormat Published { get; } = new(isDelayed: false);
 
-    /// <summary>A message without a priority has 4, as in a quorum queue of RabbitMQ 4.3.</summary>
+    /// <summary>The format with default priority 4, as in a RabbitMQ 4.3 quorum queue.</summary>
     public static MessageFormat WithMiddlePriority { get; } = new(isDelayed: false, defaultPriority: 4);
 
-    /// <summary>The time of such a message is that at which it is due; 0 if it does not say.</summary>
+    /// <summary>The format of delay queues. A message's timestamp is its due time, or 0 if that header is missing.</summary>
     public static MessageFormat Delayed { get; } = new(isDelayed: true);
 
-    /// <summary>Null if the record has no valid head.</summary>
+    /// <summary>Reconstructs the published message from a record. Returns null if the record has no valid head.</summary>
     public static AmqpMessage? FindPublished(in RecordView record, ReadOnlySpan<byte> body)
     {
         foreach (var header in record.Headers)
@@ -45,7 +45,7 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
             : new(record.TimestampMs) { Priority = defaultPriority };
     }
 
-    /// <summary>Most messages have neither. Their flags show that without a copy of the head.</summary>
+    /// <summary>Checks the property flags for a TTL or a priority without copying the head. Most messages have neither.</summary>
     private static bool MayHaveTtlOrPriority(in RecordView record)
     {
         foreach (var header in record.Headers)

@@ -16,7 +16,7 @@ internal static class DeadLetters
     private const string LastPrefix = "x-last-death-";
     private const string Rejected = "rejected";
 
-    /// <summary>The message as it goes to the dead-letter exchange of a queue.</summary>
+    /// <summary>Builds the dead letter to publish to a queue's dead-letter exchange.</summary>
     public static AmqpMessage Compose(AmqpMessage message, DeathReason reason, string queue, QueueOptions options, long wallClockMs)
     {
         var word = reason switch
@@ -51,7 +51,9 @@ internal static class DeadLetters
             [Field.Of($"{prefix}exchange", message.Exchange), Field.Of($"{prefix}queue", queue), Field.Of($"{prefix}reason", word)];
     }
 
-    /// <summary>The queues that a message has left since a client last rejected it. In one of them it would circle forever.</summary>
+    /// <summary>
+    /// Returns the queues that dead-lettered a message since a client last rejected it. Routing it to any of them would form a cycle.
+    /// </summary>
     public static List<string?> QueuesOfCircle(AmqpMessage message) =>
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 
@@ -85,7 +87,7 @@ internal static class DeadLetters
     private static FieldTable CountedAgain(FieldTable entry) =>
         FieldTable.Of(entry.Fields.Select(field => field is { Name: "count", Integer: { } count } ? Field.Of("count", count + 1) : field));
 
-    /// <summary>The properties must fit into a frame. If they do not, the publisher's largest headers give way.</summary>
+    /// <summary>Sets the headers, and drops the publisher's largest headers if the properties would not fit into a frame.</summary>
     private static MessageProperties Fit(MessageProperties properties, List<Field> kept, Field[] added)
     {
         var whole = properties.WithHeaders(FieldTable.Of([.. kept, .. added]));

@@ -7,18 +7,18 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Keeps a writer from outrunning a delayed exchange. An exchange fires nothing beyond the last record that it has read, so its backlog
-/// would make every message late. After each allowance of messages the writer waits until the backlog is small, and the late confirms slow
-/// the publishers down. One call at a time.
+/// Applies backpressure to the writer of a delayed exchange. An exchange fires nothing beyond the last record that it has read, so its
+/// backlog would make every message late. After each allowance of messages the writer waits until the backlog is small, and the late
+/// confirms slow the publishers down. One call at a time.
 /// </summary>
 internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
 {
     private const int PauseMs = 5;
 
-    /// <summary>A stuck exchange only slows its publishers down, since their messages are safe in its log.</summary>
+    /// <summary>The longest wait. A stuck exchange only slows its publishers, because their messages are safe in its log.</summary>
     private const int WaitMsMax = 2_000;
 
-    /// <summary>The headroom on the disk counts only the messages that the exchange has read.</summary>
+    /// <summary>The bytes written between backlog checks. Disk headroom accounts only for messages that the exchange has read.</summary>
     private const int AllowanceBytes = 16 << 20;
 
     private static int DelayAllowance => Knob.Of(4_096, min: 64);
@@ -26,7 +26,9 @@ internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
     private int _writtenCount;
     private long _writtenBytes;
 
-    /// <summary>Runs on the leader of the exchange topic. Null if this node has not loaded that exchange.</summary>
+    /// <summary>
+    /// Returns the unread backlog, on the leader of the exchange topic. Returns null if this node has not loaded that exchange.
+    /// </summary>
     public static async Task<DelayBacklog?> ServeAsync(DelayBacklog question, AmqpContext node) =>
         node.Partitions.Find(question.TopicId, 0) is { } partition
         && node.Exchanges.Find(partition) is { } exchange
@@ -34,7 +36,7 @@ internal sealed class DelayBackpressure(NodeLinks links, AmqpContext node)
             ? new() { Unread = unread }
             : null;
 
-    /// <summary>Completes when so many more messages may be written to the exchange topic.</summary>
+    /// <summary>Waits until a batch of this size may be written to the exchange topic.</summary>
     public async ValueTask WaitAsync(TopicImage topic, int count, int bytes)
     {
         _writtenCount += count;

@@ -7,15 +7,15 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Refuses the messages for which a queue with <c>x-overflow=reject-publish</c> has no room. The writer asks before each batch, so only
-/// writers on several nodes can together exceed a limit. Thread-safe.
+/// Rejects messages that exceed the length limit of a queue with <c>x-overflow=reject-publish</c>. The writer checks before each batch, so
+/// only concurrent writers on several nodes can exceed the limit. Thread-safe.
 /// </summary>
 internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, NodeLinks links, AmqpContext node)
 {
     private const int RetryPauseMs = 50;
     private const int MemoryWaitMsMax = 30_000;
 
-    /// <summary>Shortens a batch to its first messages that have one fate. False if those are refused.</summary>
+    /// <summary>Truncates a batch to the prefix that is entirely accepted or entirely rejected. Returns whether it is accepted.</summary>
     public async ValueTask<bool> AdmitAsync(AmqpQueue queue, List<Publication> batch)
     {
         while (!node.IsStopped && topology.OptionsOf(queue.Id) is { Overflow: Overflow.Reject or Overflow.RejectAndDeadLetter } options)
@@ -53,8 +53,8 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
     }
 
     /// <summary>
-    /// Each full queue makes its own copy of a message, beyond the budget. So it waits while the copies of others are as large as that
-    /// budget. The wait has an end, because those copies may need this very queue.
+    /// Waits while the publish budget is overdrawn by more than its size, because each full queue copies a message outside that limit. The
+    /// wait times out, since those copies may depend on this queue.
     /// </summary>
     private async ValueTask WaitForMemoryAsync()
     {
@@ -63,7 +63,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
             await node.PauseAsync(RetryPauseMs);
     }
 
-    /// <summary>The nack waits for the dead letter, which holds the publisher back.</summary>
+    /// <summary>Dead-letters rejected messages. Each nack waits for its dead letter, which applies backpressure to the publisher.</summary>
     private async ValueTask DeadLetterAsync(List<Publication> batch, OnwardRoute route)
     {
         foreach (var refused in batch)

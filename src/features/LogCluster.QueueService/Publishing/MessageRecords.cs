@@ -11,11 +11,11 @@ namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
 /// Maps messages to records and back. The body is the value, the routing key is the key, and headers with text or bytes are headers. One
-/// more header has the head of the message, so a consumer of AMQP gets exactly what was published.
+/// more header has the head of the message, so an AMQP consumer gets exactly what was published.
 /// </summary>
 internal static class MessageRecords
 {
-    /// <param name="headers">Room to work in.</param>
+    /// <param name="headers">A reusable scratch list.</param>
     public static void Append(RecordBatchBuilder batch, AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
         headers.Clear();
@@ -30,7 +30,9 @@ internal static class MessageRecords
         return new(KeyOf(message).ToMemory(), message.Body, [.. headers, .. origin]);
     }
 
-    /// <summary>The record of a Kafka producer becomes a persistent message from the default exchange.</summary>
+    /// <summary>
+    /// Converts a record to a message. The record of a Kafka producer becomes a persistent message from the default exchange.
+    /// </summary>
     /// <param name="queue">The routing key of a record whose key cannot be one.</param>
     public static AmqpMessage ToMessage(in RecordView record, string queue)
     {
@@ -45,7 +47,9 @@ internal static class MessageRecords
 
     private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);
 
-    /// <summary>An exchange topic gets none of the publisher's headers, since it would take them for instructions.</summary>
+    /// <summary>
+    /// Adds a message's record headers. Publisher headers are omitted for an exchange topic, which would interpret them as instructions.
+    /// </summary>
     private static void AddHeaders(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
     {
         if (queue.IsDelayQueue)
@@ -64,7 +68,9 @@ internal static class MessageRecords
         headers.Add(new(MessageFormat.HeadHeader, message.Head));
     }
 
-    /// <summary>Leaves out those that no frame could carry. Of several with one name the last counts, as in Kafka's clients.</summary>
+    /// <summary>
+    /// Converts record headers to a field table, omitting those that cannot fit a frame. The last duplicate wins, as in Kafka clients.
+    /// </summary>
     private static FieldTable HeadersOf(in RecordView record)
     {
         const int FieldOverheadBytes = 6;

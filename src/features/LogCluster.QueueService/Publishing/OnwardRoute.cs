@@ -9,15 +9,15 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// The way on which messages leave a queue: through its dead-letter exchange, or for a delay queue through the bindings of its exchange.
-/// Each dead letter needs the rights of the user who set the dead-letter exchange, and of the one who set its key (decision 0022).
+/// Routes messages out of a queue: through its dead-letter exchange or, for a delay queue, through its exchange's bindings. Each dead
+/// letter needs the permissions of the user who set the dead-letter exchange, and of the one who set its key (decision 0022).
 /// </summary>
 internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, TopologyCache topology, AmqpContext node)
 {
-    /// <summary>Null if the messages go with the rights of the node.</summary>
+    /// <summary>The user whose permissions apply; null if the node's permissions apply.</summary>
     private Sender? Owner { get; } = SenderOf(options.DeadLetterOwner);
 
-    /// <summary>The copies count in its quota.</summary>
+    /// <summary>The user whose quota is charged for the forwarded copies.</summary>
     public Sender? Payer => queue.IsDelayQueue ? SenderOf(queue.Record.Creator) : Owner;
 
     private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : options.DeadLetterExchange;
@@ -27,8 +27,8 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
             ? DelayedExchanges.AsDue(message)
             : DeadLetters.Compose(message, reason, queue.Name, options, node.Runtime.WallClockMs);
 
-    /// <summary>Finds the queues for a composed message, or else says why it must wait: mostly for a right that the owner lacks.</summary>
-    /// <returns>Also for how many ms the caller must route nothing more, after costly routing.</returns>
+    /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
+    /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>
     public (List<AmqpQueue> Targets, string? Denial, long PauseMs) Find(AmqpMessage message)
     {
         var work = new RoutingWork(RoutingTable.StepsMax);
@@ -38,7 +38,7 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
         return (targets, denial, node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
     }
 
-    /// <summary>Says which right the owner lacks for all messages; null if it has them.</summary>
+    /// <summary>Returns the missing permission that blocks all messages, or null.</summary>
     public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
 
     private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, List<string> keys, RoutingWork work)
@@ -77,7 +77,7 @@ internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, Topo
         return denial is null ? null : $"{owner.Caller.Principal} {denial}";
     }
 
-    /// <summary>The exchange, or for the default exchange the queues of the keys.</summary>
+    /// <summary>Returns the first routing hop: the exchange or, for the default exchange, the queues named by the keys.</summary>
     private List<Destination> EntriesOf(List<string> keys)
     {
         List<Destination> entries = [];

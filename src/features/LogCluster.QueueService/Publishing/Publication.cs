@@ -5,22 +5,23 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// A message on its way to its queues. It holds its memory in a budget until each of them has taken or refused it. Thread-safe.
+/// Tracks a message that is being written to its queues. It holds its memory in a budget until each of them has accepted or rejected it.
+/// Thread-safe.
 /// </summary>
 /// <param name="memory">The budget that has granted its bytes.</param>
 /// <param name="onDone">Called once, on any thread.</param>
 internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int Bytes) memory, Action onDone)
 {
-    /// <summary>The publisher has one part until it has handed the message to all queues.</summary>
+    /// <summary>The number of pending writes, plus one until the publisher has passed the message to all queues.</summary>
     private int _openParts = 1;
     private volatile bool _isRefused;
 
-    /// <summary>Empty once it is done.</summary>
+    /// <summary>The message; empty once all writes have completed.</summary>
     public AmqpMessage Message { get; private set; } = message;
 
     public bool IsDone => Volatile.Read(ref _openParts) == 0;
 
-    /// <summary>At least one queue may lack it.</summary>
+    /// <summary>Whether at least one queue may not have stored the message.</summary>
     public bool IsRefused => _isRefused;
 
     public void BeginPart() => Interlocked.Increment(ref _openParts);

@@ -12,13 +12,15 @@ using LogCluster.Records;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Brings the messages of all connections of this node to one partition of a queue, in their order. One batch at a time is under way, and
-/// the next takes all that have gathered. It tries for as long as the queue exists. A queue that is deleted counts as having taken its
-/// messages, as in RabbitMQ. Thread-safe.
+/// Writes the messages of all local connections to one queue partition, in order. One batch is in flight at a time, while the next
+/// accumulates. It retries as long as the queue exists. As in RabbitMQ, a deleted queue counts as having accepted its messages.
+/// Thread-safe.
 /// </summary>
 internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCache topology, AmqpContext node)
 {
-    /// <summary>Deliveries go before a larger batch. They take more turns of the loop than a write, and would fall behind.</summary>
+    /// <summary>
+    /// The batch size above which the writer yields first. Deliveries need more loop turns than writes, and would otherwise fall behind.
+    /// </summary>
     private const int CostlyBatchBytes = 64 << 10;
 
     private readonly Queue<Publication> _waiting = new();
@@ -28,10 +30,10 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
 
     protected AmqpContext Node => node;
 
-    /// <summary>Its messages may have to be written to other queues before they can go.</summary>
+    /// <summary>Whether messages may have to be written to other queues before they can be removed.</summary>
     protected bool Forwards => (topology.OptionsOf(queue.Id) ?? queue.Options).Declaration.RoutesDeadLetters;
 
-    /// <summary>A larger message travels alone.</summary>
+    /// <summary>The maximum batch size. A larger message is sent alone.</summary>
     protected abstract int BatchBytesMax { get; }
 
     public void Add(Publication publication)
@@ -48,8 +50,8 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
         node.Spawn(RunAsync);
     }
 
-    /// <summary>Makes one attempt. Null asks for another with the same batch, of which it may have removed the end.</summary>
-    /// <returns>How many messages, from the first on, the queue has taken, and why not the others.</returns>
+    /// <summary>Makes one write attempt, and may truncate the batch. Returns null to request a retry with the same batch.</summary>
+    /// <returns>The number of leading messages that the queue accepted, and why it rejected the rest.</returns>
     protected abstract Task<(int TakenCount, string Reason)?> TryWriteAsync(List<Publication> batch);
 
     private async Task RunAsync()
@@ -121,7 +123,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     }
 }
 
-/// <summary>Writes to a temporary queue. Its leader cannot recognise a repeat, so a batch without a response is refused.</summary>
+/// <summary>Writes to a temporary queue. Its leader cannot deduplicate retries, so a batch without a response is rejected.</summary>
 internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyCache topology, NodeLinks links, AmqpContext node)
     : QueueWriter(queue, guard, topology, node)
 {
@@ -146,17 +148,17 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
 }
 
 /// <summary>
-/// Writes to a topic, as an idempotent producer with acks=all. So a change of the leader neither doubles nor reorders. A batch has the
-/// messages of many users, so it goes with the rights of the node: their channels have checked rights and quotas for each message.
+/// Writes to a topic as an idempotent producer with acks=all, so a failover neither duplicates nor reorders messages. A batch mixes many
+/// users, so it is written with the node's permissions; the channels have already checked permissions and quotas.
 /// </summary>
 internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard guard, TopologyCache topology, AmqpContext node)
     : QueueWriter(queue, guard, topology, node)
 {
-    /// <summary>A batch is in memory twice while it is under way: as it was built, and in its request.</summary>
+    /// <summary>The number of copies of an in-flight batch in memory: one as built, and one in its request.</summary>
     private const int CopyCount = 2;
 
     /// <summary>
-    /// A burst of larger messages would fill the disk before the finished ones are removed, and so stop all other queues.
+    /// The size above which a message must leave disk headroom. A burst of these could fill the disk before cleanup, and block all queues.
     /// </summary>
     private const int LargeMessageBytes = 1 << 20;
 
@@ -167,7 +169,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// <summary>The last batch that was sent without a result, and so may have used the sequence.</summary>
     private List<Publication>? _undecided;
 
-    /// <summary>Null unless it writes to a delayed exchange.</summary>
+    /// <summary>The backpressure for a delayed exchange; null for other queues.</summary>
     public DelayBackpressure? Brake { get; init; }
 
     protected override int BatchBytesMax => Knob.Of(256 << 10);
@@ -212,7 +214,10 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         return await TryWriteAsync(batch);
     }
 
-    /// <summary>A message for many queues is copied for a few of them at a time. Nothing is held between two attempts.</summary>
+    /// <summary>
+    /// Acquires memory for a batch and sends it. A message for many queues is copied for a few of them at a time. Nothing is held between
+    /// two attempts.
+    /// </summary>
     private async Task<ErrorCode> SendWithinBudgetAsync(TopicImage topic, long producerId, List<Publication> batch)
     {
         var bytes = CopyCount * batch.Sum(static publication => (long)publication.Message.Bytes.Length);

@@ -14,8 +14,8 @@ internal sealed class WriterTable(TopologyCache topology, NodeLinks links, AmqpC
 
     private LengthGuard Guard => field ??= new(this, topology, links, node);
 
-    /// <summary>Writes a message that comes from another queue.</summary>
-    /// <param name="onDone">Called when each queue has taken or refused it, on any thread.</param>
+    /// <summary>Writes a message that was forwarded from another queue.</summary>
+    /// <param name="onDone">Called when each queue has accepted or rejected it, on any thread.</param>
     public void Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone)
     {
         node.Budgets.AmqpPublishes.Charge(message.MemoryBytes);

@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.QueueService.Runtime;
 
 /// <summary>
-/// One timer for all deadlines of a loop. It is touched only for an earlier time, so a busy loop pays nothing. After it has fired, the
-/// loop must name its remaining deadlines again. One thread at a time sets it.
+/// One timer for all deadlines of a loop. It is rescheduled only for an earlier time, so a busy loop pays nothing. After it has fired, the
+/// loop must set its remaining deadlines again. One thread at a time sets it.
 /// </summary>
 internal sealed class Alarm(TimeProvider time, Action wake)
 {

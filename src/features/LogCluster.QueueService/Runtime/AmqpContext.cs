@@ -19,10 +19,10 @@ using LogCluster.Node.Settings;
 
 namespace LogCluster.QueueService.Runtime;
 
-/// <summary>The node, as its AMQP part sees it. Thread-safe.</summary>
+/// <summary>The node services that the queue service depends on. Thread-safe.</summary>
 public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplication replication, LiveConfig live)
 {
-    /// <summary>The id that every AMQP client has in quotas.</summary>
+    /// <summary>The client id of all AMQP clients for quota purposes.</summary>
     public const string ClientId = QueueResources.ClientId;
 
     private readonly Random _random = runtime.OwnRandom();
@@ -34,7 +34,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public NodeReplication Replication => replication;
 
-    /// <summary>Runs connections and queues: the event loop of the network.</summary>
+    /// <summary>The network event loop, which runs connections and queues.</summary>
     public required SynchronizationContext Loop { get; init; }
 
     public required PartitionTable Partitions { get; init; }
@@ -67,15 +67,17 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public required ProduceRouter Writes { get; init; }
 
-    /// <summary>Null on a node that measures nothing.</summary>
+    /// <summary>The AMQP metrics; null if metrics are disabled.</summary>
     public AmqpMetrics? Metrics { get; init; }
 
     public AmqpFailpoints Rules { get; init; } = AmqpFailpoints.Right;
 
-    /// <summary>By the user who publishes, or who owns the way of a dead letter.</summary>
+    /// <summary>Throttles routing work per publishing user or dead-letter owner.</summary>
     internal RoutingThrottle RoutingThrottle { get; } = new(runtime.Time);
 
-    /// <summary>Counts what the temporary queues of each user have on disk. Their limit follows the free space, so it has none.</summary>
+    /// <summary>
+    /// Tracks each user's spill file bytes. The budget itself is unlimited, because the actual limit depends on free disk space.
+    /// </summary>
     internal MemoryBudget SpilledBytes { get; } = new("AMQP spill files", long.MaxValue);
 
     public MetadataImage Image => replication.Image;
@@ -88,7 +90,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public long MonotonicMs => Time.MonotonicMs();
 
-    /// <summary>Ends all loops and retries.</summary>
+    /// <summary>Whether the node has stopped, which terminates all loops and retries.</summary>
     public bool IsStopped
     {
         get => _isStopped;
@@ -101,7 +103,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
             return Uuid.Random(_random);
     }
 
-    /// <summary>A random number that is not negative.</summary>
+    /// <summary>Returns a non-negative random number.</summary>
     public int NewNumber()
     {
         lock (_random)
@@ -110,7 +112,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public bool IsLive(NodeId broker) => Image.Brokers.GetValueOrDefault(broker) is { IsFenced: false };
 
-    /// <summary>The leader of a partition; <see cref="NodeId.None"/> without one.</summary>
+    /// <summary>Returns the live leader of a partition, or <see cref="NodeId.None"/>.</summary>
     public NodeId LeaderOf(TopicImage? topic, int partition) =>
         topic?.Partitions.GetValueOrDefault(partition)?.Leader is { } leader && IsLive(leader) ? leader : NodeId.None;
 

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.QueueService.Runtime;
 
-/// <summary>The log lines of the AMQP part.</summary>
+/// <summary>The AMQP log events.</summary>
 public static partial class AmqpEvents
 {
     [LoggerMessage(EventId = EventIds.AmqpListening, Level = LogLevel.Information, Message = "AMQP clients can connect to {Listeners}")]

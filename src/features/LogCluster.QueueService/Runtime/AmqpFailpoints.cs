@@ -1,37 +1,40 @@
 namespace LogCluster.QueueService.Runtime;
 
-/// <summary>The rules behind the promises to AMQP clients. Only tests replace them, to prove that their checks notice.</summary>
+/// <summary>
+/// Failpoints that inject bugs into the AMQP queue service. The defaults are the production behavior; only tests and the simulator override
+/// them, to prove that their checks detect each bug.
+/// </summary>
 public record AmqpFailpoints
 {
     public static readonly AmqpFailpoints Right = new();
 
-    /// <summary>A write that has failed for the moment is repeated before its messages are confirmed.</summary>
+    /// <summary>Whether a transient write failure is retried before the messages are confirmed.</summary>
     public bool ConfirmsOnlyCommitted { get; init; } = true;
 
-    /// <summary>A repeated batch keeps its sequence, so that the log recognises it.</summary>
+    /// <summary>Whether a retried batch keeps its sequence number, so that the log deduplicates it.</summary>
     public bool RetriesIdempotently { get; init; } = true;
 
-    /// <summary>The messages of a channel whose node is lost go back to their queue.</summary>
+    /// <summary>Whether the unacknowledged messages of a lost node's channels are requeued.</summary>
     public bool RequeuesForLostNodes { get; init; } = true;
 
-    /// <summary>A channel repeats its acknowledgements to each new leader until one has stored them.</summary>
+    /// <summary>Whether a channel resends its acknowledgements to each new leader until they are stored.</summary>
     public bool RepeatsSettlements { get; init; } = true;
 
-    /// <summary>A change of the topology is confirmed only when every node that routes knows it.</summary>
+    /// <summary>Whether a topology change is confirmed only after every node with a lease has applied it.</summary>
     public bool WaitsForLeases { get; init; } = true;
 
-    /// <summary>Each message of a batch uses up room in a queue that refuses publishes.</summary>
+    /// <summary>Whether each message of a batch counts against the length limit of a reject-publish queue.</summary>
     public bool CountsBatchAgainstLength { get; init; } = true;
 
-    /// <summary>A delayed message waits in its delay queue for the last moments of its delay.</summary>
+    /// <summary>Whether a delayed message waits in its delay queue for the last moments of its delay.</summary>
     public bool WaitsForDueTime { get; init; } = true;
 
-    /// <summary>A replica that frees its disk keeps each message that is not finished.</summary>
+    /// <summary>Whether the queue cleaner keeps every message that is neither acknowledged nor discarded.</summary>
     public bool RemovesOnlyFinished { get; init; } = true;
 
-    /// <summary>A new leader sends the dead letters again that were on their way.</summary>
+    /// <summary>Whether a new leader resends the dead letters that were in flight.</summary>
     public bool RepeatsDeadLetters { get; init; } = true;
 
-    /// <summary>It sends them with their former sequences, so that their target recognises them.</summary>
+    /// <summary>Whether resent dead letters keep their sequence numbers, so that the target deduplicates them.</summary>
     public bool RepeatsDeadLettersIdempotently { get; init; } = true;
 }

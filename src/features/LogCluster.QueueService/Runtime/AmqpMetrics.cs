@@ -40,7 +40,7 @@ public sealed class AmqpMetrics(Meter meter)
     public Counter<long> Delivered { get; } =
         meter.CreateCounter<long>("logcluster.amqp.delivered", null, "Messages that went to AMQP clients.");
 
-    /// <summary>An alert sees no increase when a series begins at 1.</summary>
+    /// <summary>Initializes a counter to zero, because an alert sees no increase when a series starts at 1.</summary>
     private static Counter<long> FromZero(Counter<long> counter)
     {
         counter.Add(0);

@@ -3,8 +3,8 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.QueueService.Runtime;
 
 /// <summary>
-/// The pauses between attempts. They stay short for as long as a fail-over takes. Then they grow, so that thousands of waiting clients do
-/// not keep a busy node from recovering.
+/// The retry backoff of the queue service. Delays stay short for as long as a failover takes. Then they grow, so that thousands of waiting
+/// clients do not keep a busy node from recovering.
 /// </summary>
 internal static class RetryPauses
 {

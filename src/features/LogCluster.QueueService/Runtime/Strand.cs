@@ -26,7 +26,7 @@ internal sealed class Strand(SynchronizationContext loop, IStrandOwner owner) : 
 
     public void Post(Action action) => Post(static state => ((Action)state!)(), action);
 
-    /// <summary>Causes a turn.</summary>
+    /// <summary>Schedules a turn.</summary>
     public void Wake() => Post(static _ => { }, null);
 
     public override SynchronizationContext CreateCopy() => this;
@@ -72,9 +72,9 @@ internal interface IStrandOwner
 {
     void OnTurnBeginning();
 
-    /// <summary>The moment to send what the turn has gathered.</summary>
+    /// <summary>Called at the end of each turn, to flush what the turn has buffered.</summary>
     void OnTurnEnding();
 
-    /// <summary>A callback has thrown. This must not throw.</summary>
+    /// <summary>Handles an exception from a callback. Must not throw.</summary>
     void OnFailure(Exception failure);
 }

@@ -9,65 +9,65 @@ namespace LogCluster.QueueService.Stores;
 /// </summary>
 internal interface IQueueStore
 {
-    /// <summary>A closed store is never repaired: a new leader opens another.</summary>
+    /// <summary>Whether the store is closed. It is never reopened: a new leader opens a new store.</summary>
     bool IsClosed { get; }
 
-    /// <summary>Channels may hold messages that a former leader has delivered.</summary>
+    /// <summary>Whether channels may hold messages that a former leader has delivered.</summary>
     bool HadLeader { get; }
 
     /// <summary>
-    /// The messages that a former leader may have confirmed, and that this one cannot read before its followers have fetched.
+    /// The number of messages that a former leader may have confirmed, but that are unreadable until the followers have fetched them.
     /// </summary>
     long UncertainCount => 0;
 
-    /// <summary>Its log is on a disk that is short of space.</summary>
+    /// <summary>Whether the log's disk is short of space.</summary>
     bool IsShortOfSpace => false;
 
-    /// <summary>Its first messages are only in the bucket. A read of them may fail although the log is sound.</summary>
+    /// <summary>Whether the oldest messages exist only in the object store. Reading them may fail even though the log is intact.</summary>
     bool HasRemotePart => false;
 
-    /// <summary>A fill or a read has missed messages that are on their way from the bucket. It wakes the leader when that ends.</summary>
+    /// <summary>Whether a fill or read is waiting for a download. The store wakes the leader when it completes.</summary>
     bool IsLoading => false;
 
-    /// <summary>Together with an offset it names a message, even after a log was truncated.</summary>
+    /// <summary>The leader epoch. With an offset, it identifies a message even after log truncation.</summary>
     int LeaderEpoch { get; }
 
-    /// <summary>The offset of the next message. From any thread.</summary>
+    /// <summary>The offset of the next message. Thread-safe.</summary>
     long EndOffset { get; }
 
-    /// <summary>False if the store has closed before it was ready.</summary>
+    /// <summary>Opens the store. Returns false if it closed before it was ready.</summary>
     /// <param name="wake">Called, on any thread, when there may be more messages than the last fill has found, or the store closes.</param>
     Task<bool> OpenAsync(Action wake);
 
     /// <summary>Runs commands on the window, at the current time. No other thread changes it meanwhile.</summary>
     T Drive<T>(Func<DeliveryWindow, T> commands);
 
-    /// <summary>Brings more messages into the window, within <see cref="Drive"/>. True if another call would bring more.</summary>
+    /// <summary>Brings more messages into the window, within <see cref="Drive"/>. Returns true if another call would bring more.</summary>
     bool Fill(DeliveryWindow window, FillRequest request);
 
-    /// <summary>Reads ascending records. Null for a lost one. The list is shorter if the log cannot be read from some record on.</summary>
+    /// <summary>
+    /// Reads records in ascending order; a lost record yields null. The result ends early at the first unreadable record.
+    /// </summary>
     List<AmqpMessage?> Read(List<OpenRecord> records);
 
-    /// <summary>
-    /// Reads open messages in any order, as far as the caller goes. Null for a lost one. Throws <see cref="IOException"/>.
-    /// </summary>
+    /// <summary>Lazily reads open messages in any order; a lost message yields null. Throws <see cref="IOException"/>.</summary>
     IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets);
 
     /// <summary>Adds messages to a store in memory, and returns how many it had room for. A log gets its messages from producers.</summary>
     int Append(List<ReadOnlyMemory<byte>> contents);
 
-    /// <summary>Whether the offset still names the message that it named in that epoch.</summary>
+    /// <summary>Returns whether the offset still identifies the same message as in that leader epoch.</summary>
     bool IsSame(long offset, int leaderEpoch);
 
-    /// <summary>Completes with true when all changes so far would survive a fail-over. Other calls go on meanwhile.</summary>
+    /// <summary>Persists all changes so far, and returns true once they would survive a failover. Other calls may run meanwhile.</summary>
     Task<bool> StoreAsync();
 
-    /// <summary>Does its periodic work. Returns when it has more, on the monotonic clock.</summary>
+    /// <summary>Runs a maintenance pass, and returns the monotonic time of the next.</summary>
     long Maintain();
 
     /// <inheritdoc cref="SharePartition.ApplyHandover"/>
     void ApplyHandover(MarksHandover handover);
 
-    /// <summary>Returns what the next leader should know, and cannot read in the stored state; null if there is nothing.</summary>
+    /// <summary>Closes the store. Returns the delivery marks that the next leader cannot read from stored state, or null.</summary>
     MarksHandover? Close();
 }

@@ -10,19 +10,19 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>
-/// A temporary queue: nothing of it outlasts its process. Its window has its messages while they are few. Further ones go to its
-/// <see cref="Spill"/>, and wait there as the window's backlog. It takes no more memory than it leaves free in the node's budget, so one
-/// whose consumer is stuck does not crowd out the others.
+/// Stores a temporary queue, which does not survive a restart. Messages stay in the window while they are few; the rest go to the
+/// <see cref="Spill"/> as the window's backlog. It uses no more of the memory budget than it leaves free, so a stuck consumer cannot starve
+/// other queues.
 /// </summary>
 internal sealed class MemoryStore : IQueueStore, IQueueObserver
 {
-    /// <summary>An empty queue frees the room of its collections if it has had more messages.</summary>
+    /// <summary>The peak message count above which an empty queue trims its collections.</summary>
     private const int KeptCapacity = 4_096;
 
-    /// <summary>Such a queue needs no file, however full the others have made the memory.</summary>
+    /// <summary>The size up to which a queue stays in memory, as long as its budget has room.</summary>
     private const int SmallQueueBytes = 64 << 10;
 
-    /// <summary>With so few open messages it goes on even when memory is short.</summary>
+    /// <summary>The number of open messages that is admitted even when memory is short.</summary>
     private const int OpenCountMin = 16;
 
     private const int RereadAfterMs = 1_000;
@@ -58,10 +58,10 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     public bool HadLeader => false;
 
-    /// <summary>At random, because a store that replaces a failed one counts from 0 again.</summary>
+    /// <summary>A random epoch, because a store that replaces a failed store restarts its offsets at 0.</summary>
     public int LeaderEpoch { get; }
 
-    /// <summary>The spill has messages that the window has not admitted.</summary>
+    /// <summary>Whether the spill has messages that the window has not admitted.</summary>
     private bool HasBacklog => _window.NextOffset < EndOffset;
 
     public Task<bool> OpenAsync(Action wake) => Task.FromResult(true);
@@ -153,7 +153,9 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private AmqpMessage? MessageOf(OpenRecord? record) =>
         record is null || _isClosed ? null : (record as MemoryRecord)?.Message ?? _spill.Read(record.Offset);
 
-    /// <summary>Admits some messages if fewer than so many are available. True if another call would admit more.</summary>
+    /// <summary>
+    /// Admits spilled messages to the window if fewer than the wanted number are available. Returns true if another call would admit more.
+    /// </summary>
     private bool AdmitSpilled(int wantedCount)
     {
         if (!MayAdmit() || _window.AvailableCount >= wantedCount)
@@ -167,7 +169,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         bool MayAdmit() => HasBacklog && (_window.OpenCount < OpenCountMin || _window.SizeBytes <= _memory.Budget.FreeBytes);
     }
 
-    /// <summary>Counts some of the backlog for a limit of the length. True if another call would count more.</summary>
+    /// <summary>Counts part of the spilled backlog towards the length limit. Returns true if another call would count more.</summary>
     private bool SurveySpilled()
     {
         for (var i = 0; i < MessagesPerFill; i++)
@@ -218,7 +220,9 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         return true;
     }
 
-    /// <summary>Contents leave half of the budget to the records of spilled messages, and to the queues that are nearly empty.</summary>
+    /// <summary>
+    /// Returns whether to keep a message in memory. Half of the budget is left for spilled messages' records and nearly empty queues.
+    /// </summary>
     private bool PrefersMemory(AmqpMessage message) =>
         _spill.IsEmpty
         && HasRoom(message.MemoryBytes)

@@ -17,8 +17,8 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
 
     private SourceBatch? _located;
 
-    /// <summary>Reads the messages of ascending records, up to about so many bytes. Null for one that the log has lost.</summary>
-    /// <returns>An entry for each record, from the first on, that it has got to; none if the log cannot be read.</returns>
+    /// <summary>Reads records in ascending order as messages, up to roughly the byte limit. A lost record yields null.</summary>
+    /// <returns>An entry for each leading record that was read; none if the log cannot be read.</returns>
     public List<AmqpMessage?> Read(List<OpenRecord> records, long bytesMax)
     {
         if (share.Log.Read(records) is not { } data)
@@ -29,7 +29,7 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
         return Decode(copy is null ? data.Memory.Span : copy.Span, records, bytesMax);
     }
 
-    /// <summary>Reads offsets in any order, as far as the caller goes. Null for a missing one. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Lazily reads offsets in any order; a missing offset yields null. Throws <see cref="IOException"/>.</summary>
     public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets)
     {
         for (var next = 0; next < offsets.Count; )
@@ -42,7 +42,7 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
         }
     }
 
-    /// <summary>The next offsets that one read can get. Empty if the first one is missing.</summary>
+    /// <summary>Returns the next records that a single read can fetch; empty if the first is missing.</summary>
     private List<OpenRecord> RunFrom(IReadOnlyList<long> offsets, int first)
     {
         var run = new List<OpenRecord>();

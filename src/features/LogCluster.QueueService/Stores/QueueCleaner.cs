@@ -14,12 +14,12 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>
-/// Frees the disks of this node from the finished messages of the queues that own their topics. A queue's leader only trims the start of
-/// its log, after <c>amqp.keep.ms</c>. This removes the finished messages behind an open one too. While a disk is short of space it does
-/// not wait for that time, and begins with the largest log.
+/// Reclaims the disk space of acknowledged and discarded messages, in queues that own their topics. A queue leader only trims the log
+/// start, after <c>amqp.keep.ms</c>; the cleaner also removes such messages behind an unacknowledged one. While a disk is short of space,
+/// it ignores that delay and starts with the largest log.
 /// <para>
-/// Each replica does so by itself, as in compaction, and follows the state that the share coordinator has stored. So it needs no write
-/// and no leader, and the logs of the replicas may differ in their finished messages. Started and stopped once.
+/// Each replica cleans independently, as in compaction, based on the share coordinator's stored state. This needs no write and no leader,
+/// and replicas may differ in which of these messages they still contain. Started and stopped once.
 /// </para>
 /// </summary>
 internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
@@ -27,10 +27,10 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     private const int IntervalMs = 1_000;
     private const int PauseMsMax = 30_000;
 
-    /// <summary>It rests so many times as long as it has worked without freeing anything.</summary>
+    /// <summary>The pause after a pass, as a multiple of the time spent without freeing space.</summary>
     private const int RestFactor = 10;
 
-    /// <summary>A smaller file takes no less of the disk.</summary>
+    /// <summary>The file system block size. A smaller file uses no less disk space.</summary>
     private const int BlockBytes = 4_096;
 
     private readonly AsyncSignal _stop = new(node.Time);
@@ -40,7 +40,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     /// <summary>Bytes to read before other tasks get the thread.</summary>
     private static int StepBytes => Knob.Of(1 << 20);
 
-    /// <summary>How often to look for finished messages that have had their time.</summary>
+    /// <summary>Returns the interval between checks for acknowledged or discarded messages whose retention has expired.</summary>
     public static long TrimIntervalMs(long keepMs) => keepMs < 0 ? 300_000 : Math.Clamp(keepMs / 4, 1_000, 300_000);
 
     public void Start() => _running = node.Runtime.Loops.RunAsync("AMQP queue cleaner", RunAsync);
@@ -64,7 +64,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         }
     }
 
-    /// <summary>Returns the time that it has spent on logs that did not shrink.</summary>
+    /// <summary>Runs one cleaning pass over all queues. Returns the milliseconds spent on logs that did not shrink.</summary>
     private async Task<long> CleanAllAsync(long keepMs, bool isDue)
     {
         var queues = topology.Queues.FindAll(queue => queue.Record.OwnsTopic);
@@ -154,7 +154,9 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         }
     }
 
-    /// <summary>First frees what is deleted already, and only waits for a round of retention or for file.delete.delay.ms.</summary>
+    /// <summary>
+    /// Returns whether the disk is still short of space after freeing segments that only await retention or file.delete.delay.ms.
+    /// </summary>
     private bool IsShortOfSpace(Partition partition)
     {
         var directory = node.Partitions.Directories.Of(partition.Log);
@@ -166,7 +168,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         return directory.IsShortOfSpace;
     }
 
-    /// <summary>A copy leaves half of the reserve alone, because the states of the queues need it.</summary>
+    /// <summary>Returns the bytes available for rewriting a segment. Half of the disk reserve is left for queue state.</summary>
     private long RoomBytesOf(Partition partition)
     {
         var (totalBytes, usableBytes) = node.Partitions.Directories.Of(partition.Log).Capacity;
@@ -176,7 +178,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
     private bool MayClean(Partition partition) =>
         !_stop.IsClosed && partition is { IsClosed: false, IsOffline: false, Faults.NeedsRepair: false, Log.Config.Compacts: false };
 
-    /// <summary>The failure of one log does not keep the others waiting, and the next round tries again.</summary>
+    /// <summary>Runs work on one log and handles its I/O errors, so that other logs proceed. The next pass retries.</summary>
     private async Task TryAsync(Partition partition, Func<Task> work)
     {
         try
@@ -192,7 +194,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         }
     }
 
-    /// <summary>The mistake against <see cref="AmqpFailpoints.RemovesOnlyFinished"/>.</summary>
+    /// <summary>The injected bug for <see cref="AmqpFailpoints.RemovesOnlyFinished"/>: it treats every record as removable.</summary>
     private sealed class AllKnownRecords(IFinishedRecords right) : IFinishedRecords
     {
         public long StartOffset => right.StartOffset;

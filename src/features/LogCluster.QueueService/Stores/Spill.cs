@@ -11,8 +11,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>
-/// The messages of one temporary queue that do not fit into memory, in files that are never flushed. A file has consecutive offsets, and
-/// goes when all its messages are done. Memory keeps only the position of each. Not thread-safe.
+/// The messages of one temporary queue that do not fit into memory, in files that are never flushed. A file has consecutive offsets, and is
+/// deleted when all its messages are done. Memory keeps only the position of each. Not thread-safe.
 /// <para>
 /// All queues of a node together leave twice as much of a disk free as they take. A user has its share of that, and a queue takes no more
 /// than it leaves of that share.
@@ -25,7 +25,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
 {
     private const int HeaderBytes = 24;
 
-    /// <summary>A position, and the spare room of its list.</summary>
+    /// <summary>The memory per spilled message: its position, plus spare list capacity.</summary>
     private const int EntryMemoryBytes = 8;
 
     private readonly List<Part> _parts = [];
@@ -38,7 +38,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
 
     public long MemoryBytes => _entryCount * EntryMemoryBytes;
 
-    /// <summary>False if its part of the disk is used up, or the disk fails.</summary>
+    /// <summary>Appends a message. Returns false if the queue's disk share is exhausted or the write fails.</summary>
     public bool TryAppend(long offset, in MessageFacts facts, AmqpMessage message)
     {
         try
@@ -56,7 +56,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         }
     }
 
-    /// <summary>The facts of a message that it has, without a priority. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Reads the metadata of a spilled message, without its priority. Throws <see cref="IOException"/>.</summary>
     public MessageFacts FactsOf(long offset)
     {
         Span<byte> header = stackalloc byte[HeaderBytes];
@@ -71,7 +71,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         };
     }
 
-    /// <summary>Reads a message that it has; null if the disk has changed it. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Reads a spilled message, or returns null if it is corrupt. Throws <see cref="IOException"/>.</summary>
     public AmqpMessage? Read(long offset)
     {
         var (part, position, sizeBytes) = Find(offset);
@@ -116,7 +116,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         return _parts[^1];
     }
 
-    /// <summary>The next write replaces what a failed one has left.</summary>
+    /// <summary>Appends an entry to a file, overwriting anything left by a failed write.</summary>
     private void Write(Part part, in MessageFacts facts, ReadOnlySpan<byte> message)
     {
         Span<byte> header = stackalloc byte[HeaderBytes];
@@ -161,7 +161,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         }
     }
 
-    /// <summary>One file.</summary>
+    /// <summary>One spill file.</summary>
     private sealed class Part(LogDirectory directory, string path, IDiskFile file, long baseOffset)
     {
         public LogDirectory Directory => directory;
@@ -175,7 +175,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         /// <summary>The position after each message.</summary>
         public List<int> Ends { get; } = [];
 
-        /// <summary>Its messages below this offset are done.</summary>
+        /// <summary>The offset below which all of the file's messages are acknowledged or discarded.</summary>
         public long FirstOpenOffset { get; set; } = baseOffset;
 
         public long EndOffset => BaseOffset + Ends.Count;

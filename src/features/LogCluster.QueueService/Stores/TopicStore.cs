@@ -16,7 +16,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     private readonly MessageLog _messages = new(queue, share);
     private Action _wake = null!;
 
-    /// <summary>The wait for the next record.</summary>
+    /// <summary>The registration that wakes the leader at the next record.</summary>
     private IDisposable? _watch;
     private volatile bool _isWatching;
     private long _trimAtMs;
@@ -27,7 +27,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public long UncertainCount => Math.Max(0, share.InheritedEndOffset - share.Source.HighWatermark.Current);
 
-    /// <summary>After a failed open: another load would fail too.</summary>
+    /// <summary>Whether a failed open would fail again, because the share state is unavailable.</summary>
     public bool LacksState => !share.NeedsSuccessor;
 
     public bool IsShortOfSpace => node.Partitions.Directories.Of(Log).IsShortOfSpace;
@@ -121,8 +121,8 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     }
 
     /// <summary>
-    /// Deletes the first records if they are done, and Kafka's clients have had their time to read them. The <see cref="QueueCleaner"/>
-    /// removes the others.
+    /// Deletes acknowledged and discarded records from the log start, once Kafka clients have had <c>amqp.keep.ms</c> to read them. The
+    /// <see cref="QueueCleaner"/> removes the others.
     /// </summary>
     private void Trim()
     {

@@ -6,7 +6,7 @@ namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// Authorizes one caller for queues and exchanges. Each has two names in ACLs: that of a topic, and that of RabbitMQ's permissions
-/// (<see cref="AmqpAclNames"/>). A right on either is enough, and a denial on either wins. Thread-safe.
+/// (<see cref="AmqpAclNames"/>). An allow on either is sufficient, and a deny on either takes precedence. Thread-safe.
 /// </summary>
 /// <param name="request">For the audit log.</param>
 internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string request)
@@ -16,35 +16,37 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     private readonly Access _access = new(authorizer, caller, request);
 
     /// <summary>
-    /// Makes the definitions with which a node starts. It is an administrator, and no login yields a principal of its type.
+    /// The internal administrator that imports definitions at startup. No client can authenticate as a principal of its type.
     /// </summary>
     public static Caller Installer { get; } = new(new("Node", "definitions"), "127.0.0.1");
 
-    /// <summary>The rights of Kafka's protocol alone.</summary>
+    /// <summary>The caller's access by Kafka ACLs alone.</summary>
     public Access OfKafka => _access;
 
     /// <summary>
-    /// Counts as if the caller had each permission in each virtual host. That is no right on a topic, and lifts no denial.
+    /// Whether to assume every RabbitMQ permission in every virtual host. This grants no topic ACL and overrides no denial.
     /// </summary>
     public bool HasEveryPermission { get; init; }
 
     private AclSet? Acls => authorizer.Image?.Acls.Set;
 
-    /// <summary>For the owner of a binding or a policy. An administrator imports those without permissions, as in RabbitMQ.</summary>
+    /// <summary>
+    /// Returns the access of a binding or policy owner. As in RabbitMQ, administrators can import these without permissions.
+    /// </summary>
     public static AmqpAccess OfOwner(Authorizer authorizer, Sender owner)
     {
         var access = new AmqpAccess(authorizer, owner.Caller, owner.Request);
         return access with { HasEveryPermission = access.HasTag(Administrator) };
     }
 
-    /// <summary>Only an ACL gives a tag, also to a super user.</summary>
+    /// <summary>Returns whether the caller has a RabbitMQ user tag. Even a super user needs an ACL for it.</summary>
     public bool HasTag(string tag) =>
         (tag == Administrator && caller.Principal == Installer.Principal) || IsAllowed(AclOperation.Describe, AmqpAclNames.TagStart + tag);
 
-    /// <summary>Whether a permission, and not a right on a topic, allows this.</summary>
+    /// <summary>Returns whether a RabbitMQ permission, as opposed to a topic ACL, allows the operation.</summary>
     public bool Permits(AclOperation operation, string permission) => HasEveryPermission || IsAllowed(operation, permission);
 
-    /// <summary>Whether it has a permission on some name with this prefix.</summary>
+    /// <summary>Returns whether the caller has a RabbitMQ permission on any name with this prefix.</summary>
     public bool HasPermissionBelow(string prefix) =>
         Find(AclOperation.Describe, prefix) is not { Permission: PermissionType.Deny }
         && (Acls?.Amqp?.Of(caller, ResourceType.Topic) ?? []).Any(rule =>
@@ -52,8 +54,8 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
         );
 
     /// <summary>
-    /// Whether a new topic would lie in a prefix that an ACL gives to an application of Kafka. Then no permission is enough to create it.
-    /// The prefix of its virtual host does not count, and the operator's definitions may use any name.
+    /// Returns whether a prefixed ACL assigns a new topic's name to a Kafka application, so that RabbitMQ permissions cannot create it. The
+    /// virtual host's own prefix is exempt, and the operator's definitions may use any name.
     /// </summary>
     public bool IsReservedForKafka(string topic, string virtualHost)
     {
@@ -68,10 +70,12 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
             );
     }
 
-    /// <summary>For filters, so a denial is not audited.</summary>
+    /// <summary>Returns whether an operation is allowed. Meant for filtering, so it does not audit a denial.</summary>
     public bool Allows(AclOperation operation, Protection target) => _access.IsUnlimited || Decide(operation, target).IsAllowed;
 
-    /// <summary>Audits a denial, and says which right is missing, as a clause; null if it is allowed.</summary>
+    /// <summary>
+    /// Returns a clause that names the missing permission, and audits the denial. Returns null if the operation is allowed.
+    /// </summary>
     public string? FindDenial(AclOperation operation, Protection target)
     {
         if (_access.IsUnlimited || Decide(operation, target) is not { IsAllowed: false } decision)
@@ -99,12 +103,12 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
 /// <summary>The two names in ACLs that guard a queue or an exchange.</summary>
 /// <param name="Resource">A topic or a group.</param>
 /// <param name="Permission">One of <see cref="AmqpAclNames"/>.</param>
-/// <param name="NeedsResource">The resource is a topic of Kafka's applications, which no permission opens.</param>
+/// <param name="NeedsResource">Whether the topic belongs to Kafka applications, so RabbitMQ permissions do not suffice.</param>
 internal readonly record struct Protection(Resource Resource, string Permission, bool NeedsResource = false)
 {
     /// <summary>The operation that the permission must allow, where it differs from that on the resource.</summary>
     public AclOperation? Operation { get; init; }
 
-    /// <summary>The name of the permission to publish through the default exchange, to any queue.</summary>
+    /// <summary>Returns the name of the permission to publish through the default exchange, to any queue.</summary>
     public static string OfDefaultExchange(string virtualHost) => AmqpAclNames.Of(virtualHost, "amq.default");
 }

@@ -4,20 +4,25 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>Settings for the queues and exchanges whose names match a pattern. Of several policies only the highest counts.</summary>
+/// <summary>
+/// Settings for the queues and exchanges whose names match a pattern. Only the matching policy with the highest priority applies.
+/// </summary>
 internal sealed class AmqpPolicy(PolicyRecord record)
 {
-    /// <summary>Only administrators set patterns, and RabbitMQ's often look ahead. So this is not the matcher of decision 0017.</summary>
+    /// <summary>
+    /// The name pattern. It does not use the matcher of decision 0017: only administrators set it, and RabbitMQ patterns often use
+    /// lookahead.
+    /// </summary>
     private readonly Regex _pattern = new(record.Pattern, RegexOptions.CultureInvariant, TimeSpan.FromSeconds(2));
 
     public PolicyRecord Record => record;
 
     public FieldTable Definition => new(record.Definition);
 
-    /// <summary>An estimate.</summary>
+    /// <summary>The estimated memory use.</summary>
     public long MemoryBytes => 5_000 + (100L * record.Pattern.Length) + (2L * record.Definition.Length);
 
-    /// <summary>Throws <see cref="AmqpException"/> unless the cluster can do all that a policy says.</summary>
+    /// <summary>Validates a policy. Throws <see cref="AmqpException"/> if it is invalid or has unsupported keys.</summary>
     public static void Check(PolicyRecord record)
     {
         if (record.ApplyTo is not ("all" or "exchanges" or "queues" or "classic_queues" or "quorum_queues" or "streams"))
@@ -40,7 +45,7 @@ internal sealed class AmqpPolicy(PolicyRecord record)
         }
     }
 
-    /// <summary>Whether it applies to an object, and outranks the policy that the object has.</summary>
+    /// <summary>Returns whether this policy matches a queue or exchange and outranks its current policy.</summary>
     public bool Claims(Destination target)
     {
         if (target.VirtualHost != record.VirtualHost || !IsForKindOf(target) || (target.Policy is { } rival && !Outranks(rival.Record)))
@@ -62,7 +67,7 @@ internal sealed class AmqpPolicy(PolicyRecord record)
                 && (record.ApplyTo is "all" or "queues" || record.ApplyTo == $"{new QueueArguments(queue.Arguments).Type}_queues")
             : record.ApplyTo is "all" or "exchanges";
 
-    /// <summary>The name decides a tie, so that all nodes agree.</summary>
+    /// <summary>Returns whether this policy has higher priority than another. The name breaks ties, so that all nodes agree.</summary>
     private bool Outranks(PolicyRecord rival) =>
         record.Priority == rival.Priority ? string.CompareOrdinal(record.Name, rival.Name) < 0 : record.Priority > rival.Priority;
 

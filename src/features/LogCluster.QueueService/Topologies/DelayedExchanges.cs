@@ -7,8 +7,9 @@ using LogCluster.QueueService.Messages;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// The rules of the type <c>x-delayed-message</c>, as RabbitMQ's plug-in defined it. Such an exchange has a delay queue, which no client
-/// sees. That queue is filled through one of our exchange topics, and its leader forwards each message by the bindings of that moment.
+/// Implements the exchange type <c>x-delayed-message</c>, as RabbitMQ's plugin defined it. Such an exchange has a delay queue, which no
+/// client sees. That queue is filled through one of our exchange topics, and its leader forwards each message by the bindings that exist
+/// when it is due.
 /// <code>
 /// publish with x-delay --> NAME-delayed, an exchange topic --when due--> NAME-due, the delay queue --bindings--> queues
 /// </code>
@@ -17,30 +18,31 @@ internal static class DelayedExchanges
 {
     public const string Type = "x-delayed-message";
 
-    /// <summary>Names the type by which it routes.</summary>
+    /// <summary>The argument that names the underlying routing type.</summary>
     public const string TypeArgument = "x-delayed-type";
 
     /// <summary>
-    /// A message leaves the exchange topic up to so much too early, and waits the rest in the delay queue. That hides the two commits on
-    /// its way there.
+    /// The most that a message leaves the exchange topic early. It waits out the rest in the delay queue, which hides two commit latencies.
     /// </summary>
     public const int LeadMsMax = 20;
 
     private const string Header = "x-delay";
 
-    /// <summary>That of a delay queue.</summary>
+    /// <summary>The declaration of every delay queue.</summary>
     public static QueueDeclaration Declaration { get; } = new(MessageFormat.Delayed) { RoutesDeadLetters = true, ForwardsAll = true };
 
     /// <summary>
-    /// How long a message must still wait in the delay queue. A longer time comes from a wrong clock, and does not count.
+    /// Returns a message's remaining wait in the delay queue. A wait above the maximum lead implies clock skew, and counts as 0.
     /// </summary>
     public static long RestMsOf(long dueMs, long wallClockMs) =>
         dueMs > wallClockMs && dueMs - wallClockMs <= LeadMsMax ? dueMs - wallClockMs : 0;
 
-    /// <summary>No client can declare it, since its prefix is reserved.</summary>
+    /// <summary>Returns the name of an exchange's delay queue. Clients cannot declare it, because its prefix is reserved.</summary>
     public static string QueueNameOf(string exchange) => $"amq.delayed.{exchange}";
 
-    /// <summary>0 for a message that is routed at once. Clients send the header as any kind of number, or as text.</summary>
+    /// <summary>
+    /// Returns the delay in the x-delay header, or 0 to route immediately. Clients send the header as any kind of number, or as text.
+    /// </summary>
     public static long DelayMsOf(MessageProperties properties)
     {
         double delayMs = properties.Headers.Find(Header) switch
@@ -54,10 +56,12 @@ internal static class DelayedExchanges
         return delayMs > 0 ? (long)Math.Min(delayMs, QueueArguments.DurationMsMax) : 0;
     }
 
-    /// <summary>Short delays have little or none, so that they keep their order.</summary>
+    /// <summary>
+    /// Returns how early a message leaves the exchange topic. Short delays get little or no lead, so that they keep their order.
+    /// </summary>
     public static long LeadMsOf(long delayMs) => Math.Min(LeadMsMax, delayMs / 10);
 
-    /// <summary>The delay of a due message is negative, so no exchange delays it again.</summary>
+    /// <summary>Marks a message as due by negating its x-delay header, so that no exchange delays it again.</summary>
     public static AmqpMessage AsDue(AmqpMessage message) =>
         message.With(message.Properties.WithHeader(Field.Of(Header, -DelayMsOf(message.Properties))));
 }

@@ -28,13 +28,13 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
 
     public virtual Protection Protection => new(Guarded, Permission);
 
-    /// <summary>The name of RabbitMQ's permissions for it.</summary>
+    /// <summary>The ACL name that represents RabbitMQ permissions on this object.</summary>
     public string Permission => field ??= AmqpAclNames.Of(virtualHost, name);
 
     /// <summary>The caller that has declared it; empty if the cluster had no authorizer.</summary>
     public abstract string Declarer { get; }
 
-    /// <summary>An estimate of what it costs a node, with the leader's second copy.</summary>
+    /// <summary>The estimated memory use per node, including the topology leader's second copy.</summary>
     public virtual long MemoryBytes => 1_000 + (2L * arguments.Length) + (8L * name.Length);
 
     public virtual void Follow(AmqpPolicy? policy) => Policy = policy;
@@ -79,24 +79,24 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public bool IsInMemory => record.Topic.Length == 0;
 
-    /// <summary>It belongs to a delayed exchange, and no client sees it.</summary>
+    /// <summary>Whether this is the hidden queue of a delayed exchange.</summary>
     public bool IsDelayQueue => record.DelayedExchange.Length > 0;
 
     public QueueOptions Options { get; private set; } = new(record, policy: null);
 
     public override string Declarer => record.Owner;
 
-    /// <summary>The name of the topic and the group whose ACLs count for it. Those that store it may have another name.</summary>
+    /// <summary>The topic and group name used for ACL checks. The backing topic and group may have a different name.</summary>
     public string AclName { get; } = ResourceNames.InAcls(record);
 
     public override Resource Guarded => Resource.Topic(IsInMemory || record.OwnsTopic ? AclName : record.Topic);
 
     public override Protection Protection => new(Guarded, Permission, NeedsResource: !IsInMemory && !record.OwnsTopic);
 
-    /// <summary>For a publish through the default exchange.</summary>
+    /// <summary>The ACL names that guard publishing through the default exchange.</summary>
     public Protection DirectProtection => Protection with { Permission = DirectPermission };
 
-    /// <summary>To create and to delete it. That touches no topic which it does not own.</summary>
+    /// <summary>The ACL names that guard creation and deletion, which never affect a topic that the queue does not own.</summary>
     public Protection OwnProtection => new(Resource.Topic(AclName), Permission);
 
     public Protection GroupProtection => new(Resource.Group(AclName), Permission);
@@ -111,25 +111,28 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
         Options = new(record, policy);
     }
 
-    /// <summary>The topic to which its messages are written; null if this image lacks it.</summary>
+    /// <summary>Returns the topic to which its messages are written; null if this image lacks it.</summary>
     public TopicImage? FindWriteTopic(MetadataImage image) =>
         !IsDelayQueue ? image.FindTopic(record.TopicId)
         : QueueResources.QueueIdOf(ConfigResource.Topic(record.DelayTopic), image) == $"{Id}" ? image.FindTopic(record.DelayTopic)
         : null;
 
-    /// <summary>In an existing topic the routing key chooses the partition, as the key of a Kafka producer does.</summary>
+    /// <summary>
+    /// Returns the target partition of a message. In an existing topic the routing key chooses the partition, as the key of a Kafka
+    /// producer does.
+    /// </summary>
     public int PartitionOf(AmqpMessage message, MetadataImage image) =>
         IsInMemory || record.OwnsTopic ? 0 : Partitioner.ForKey(message.RoutingKey, PartitionCount(image));
 
     public int PartitionCount(MetadataImage image) => IsInMemory ? 1 : image.FindTopic(record.TopicId)?.Partitions.Count ?? 1;
 
-    /// <summary>The node that delivers from a partition; <see cref="NodeId.None"/> while there is none.</summary>
+    /// <summary>Returns the node that delivers from a partition; <see cref="NodeId.None"/> while there is none.</summary>
     public NodeId LeaderOf(int partition, AmqpContext node) =>
         node.Image.NextOffset < record.MetadataOffset || IsLost(node.Image) ? NodeId.None
         : IsInMemory ? new(record.Node)
         : node.LeaderOf(node.Image.FindTopic(record.TopicId), partition);
 
-    /// <summary>True if its node or its topic is gone. The leader of the topology then deletes it.</summary>
+    /// <summary>Returns whether the queue's node or topic no longer exists. The leader of the topology then deletes it.</summary>
     public bool IsLost(MetadataImage image)
     {
         if (image.NextOffset < record.MetadataOffset)
@@ -148,7 +151,9 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     public override string ToString() => Describe("queue", Name, VirtualHost);
 }
 
-/// <summary>Clients see only a queue that is ready. In the other phases the leader works on its topic and its group. Stored.</summary>
+/// <summary>
+/// The persisted lifecycle phases of a queue. Clients see only ready queues; in other phases the topic and group are created or deleted.
+/// </summary>
 internal enum QueuePhase : sbyte
 {
     Ready,
@@ -156,7 +161,7 @@ internal enum QueuePhase : sbyte
     Deleting,
 }
 
-/// <summary>A way from an exchange to a queue or to another exchange.</summary>
+/// <summary>A binding from an exchange to a queue or another exchange.</summary>
 internal sealed class AmqpBinding(BindingRecord record)
 {
     public static IComparer<AmqpBinding> ByAge { get; } =
@@ -164,27 +169,27 @@ internal sealed class AmqpBinding(BindingRecord record)
 
     public BindingRecord Record => record;
 
-    /// <summary>Its place in the order in which the topology has got its bindings.</summary>
+    /// <summary>The sequence number in which the topology added this binding.</summary>
     public long Serial { get; init; }
 
     public RouteOwner Owner { get; } = new(record.Owner);
 
-    /// <summary>Two bindings with the same identity are one.</summary>
+    /// <summary>The key that identifies duplicate bindings.</summary>
     public (Uuid Source, Uuid Target, string Key, string Arguments) Identity =>
         (record.Source, record.Target, record.Key, new FieldTable(record.Arguments).Identity);
 
-    /// <summary>An estimate, with its places in the indexes.</summary>
+    /// <summary>The estimated memory use, including index entries.</summary>
     public long MemoryBytes => 600 + (100L * record.Key.AsSpan().Count('.')) + (4L * record.Key.Length) + (16L * record.Arguments.Length);
 }
 
-/// <summary>The owner of a binding or an alternate exchange. It routes only while this user has the rights (decision 0022).</summary>
+/// <summary>The owner of a binding or an alternate exchange. It routes only while this user has the permissions (decision 0022).</summary>
 /// <param name="caller">Empty if the cluster had no authorizer then.</param>
 internal sealed class RouteOwner(string caller)
 {
-    /// <summary>The ACLs that have last allowed the way.</summary>
+    /// <summary>The ACL image that last allowed the route, cached to skip repeated checks.</summary>
     private volatile AclImage? _allowedBy;
 
-    /// <summary>A denial is audited.</summary>
+    /// <summary>Returns whether the owner may read the source and write the target. Audits a denial.</summary>
     public bool MayRoute(Authorizer authorizer, AmqpExchange source, Destination target)
     {
         var acls = authorizer.Image?.Acls;

@@ -31,7 +31,7 @@ internal sealed class HashIndex : IBindingIndex
     private HashIndex(HashIndex former, ImmutableSortedDictionary<AmqpBinding, (uint Seed, int Weight)> bindings) =>
         (_header, _property, _bindings) = (former._header, former._property, bindings);
 
-    /// <summary>Why an exchange cannot have these arguments; null if it can.</summary>
+    /// <summary>Returns why the exchange arguments are invalid, or null.</summary>
     public static string? FaultOf(FieldTable arguments) =>
         arguments.Find(PropertyArgument) switch
         {
@@ -41,7 +41,7 @@ internal sealed class HashIndex : IBindingIndex
             _ => $"{PropertyArgument} must be correlation_id, message_id or timestamp",
         };
 
-    /// <summary>Null unless the key is a positive number.</summary>
+    /// <summary>Parses a binding key as a weight. Returns null unless it is a positive integer.</summary>
     public static int? WeightOf(string key) =>
         int.TryParse(key, NumberStyles.None, CultureInfo.InvariantCulture, out var weight) && weight > 0 ? weight : null;
 
@@ -67,7 +67,7 @@ internal sealed class HashIndex : IBindingIndex
 
     private static uint HashOf(string text) => Crc32C.Compute(Encoding.UTF8.GetBytes(text));
 
-    /// <summary>A number above 0 and up to 1, by the finalizer of SplitMix64.</summary>
+    /// <summary>Hashes a message and a binding to a number in (0, 1], using the SplitMix64 finalizer.</summary>
     private static double Draw(uint hash, uint seed)
     {
         var bits = ((ulong)hash << 32) | seed;

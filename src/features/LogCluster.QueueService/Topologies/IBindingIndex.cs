@@ -3,10 +3,10 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>Finds the bindings of one exchange that match a message, without a look at the others. Immutable.</summary>
+/// <summary>Finds the bindings of one exchange that match a message, without scanning the others. Immutable.</summary>
 internal interface IBindingIndex
 {
-    /// <summary>An empty index; null if there is no such type of exchange.</summary>
+    /// <summary>Creates an empty index for an exchange type. Returns null if the type is unknown.</summary>
     static IBindingIndex? For(string type, FieldTable arguments) =>
         RoutingTypeOf(type, arguments) switch
         {
@@ -18,7 +18,7 @@ internal interface IBindingIndex
             _ => null,
         };
 
-    /// <summary>A delayed exchange routes like another type.</summary>
+    /// <summary>Returns the exchange type used for routing, which for a delayed exchange is its x-delayed-type.</summary>
     static string? RoutingTypeOf(string type, FieldTable arguments) =>
         type == DelayedExchanges.Type ? arguments.Find(DelayedExchanges.TypeArgument)?.Text : type;
 
@@ -26,12 +26,12 @@ internal interface IBindingIndex
 
     IBindingIndex Without(AmqpBinding binding);
 
-    /// <summary>Adds the matches, some perhaps twice, unless the work is exceeded.</summary>
+    /// <summary>Adds the matching bindings, possibly with duplicates. Stops when the work limit is exceeded.</summary>
     /// <param name="keys">The routing key, and those of the headers CC and BCC.</param>
     void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work);
 }
 
-/// <summary>For direct and fanout exchanges.</summary>
+/// <summary>The binding index for direct and fanout exchanges.</summary>
 internal sealed class KeyIndex(ImmutableSetsByKey<string, AmqpBinding> byKey, bool ignoresKeys) : IBindingIndex
 {
     public IBindingIndex With(AmqpBinding binding) => new KeyIndex(byKey.With(KeyOf(binding), binding), ignoresKeys);
@@ -50,7 +50,7 @@ internal sealed class KeyIndex(ImmutableSetsByKey<string, AmqpBinding> byKey, bo
     private string KeyOf(AmqpBinding binding) => ignoresKeys ? "" : binding.Record.Key;
 }
 
-/// <summary>For topic exchanges.</summary>
+/// <summary>The binding index for topic exchanges.</summary>
 internal sealed class TopicBindings(PatternTree<AmqpBinding> tree) : IBindingIndex
 {
     public IBindingIndex With(AmqpBinding binding) => new TopicBindings(tree.With(binding.Record.Key, binding));
@@ -61,7 +61,7 @@ internal sealed class TopicBindings(PatternTree<AmqpBinding> tree) : IBindingInd
         tree.Match(keys, matches, work);
 }
 
-/// <summary>For headers exchanges. The arguments of a binding are its conditions.</summary>
+/// <summary>The binding index for headers exchanges. The arguments of a binding are its conditions.</summary>
 internal sealed class HeaderBindings(HeaderIndex<AmqpBinding> index) : IBindingIndex
 {
     private const string MatchKey = "x-match";

@@ -2,7 +2,7 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>The arguments of a queue that have a meaning. RabbitMQ ignores all others, and so do we.</summary>
+/// <summary>Reads and validates the recognized queue arguments. Others are ignored, as in RabbitMQ.</summary>
 internal readonly record struct QueueArguments(FieldTable Table)
 {
     private const string TypeKey = "x-queue-type";
@@ -10,10 +10,10 @@ internal readonly record struct QueueArguments(FieldTable Table)
     private const string SingleActiveKey = "x-single-active-consumer";
     private const string TopicKey = "x-topic";
 
-    /// <summary>Ten years, as in RabbitMQ.</summary>
+    /// <summary>The maximum duration: ten years, as in RabbitMQ.</summary>
     public const long DurationMsMax = 315_360_000_000;
 
-    /// <summary>A later declaration must repeat these, and the type.</summary>
+    /// <summary>The arguments that must match, along with the queue type, when a queue is redeclared.</summary>
     public static IReadOnlyList<string> Compared { get; } =
     [
         SingleActiveKey,
@@ -28,7 +28,7 @@ internal readonly record struct QueueArguments(FieldTable Table)
 
     public bool IsQuorum => Type == "quorum";
 
-    /// <summary>The highest priority that it tells apart; 0 if it ignores priorities.</summary>
+    /// <summary>The queue's maximum priority; 0 if it ignores priorities.</summary>
     public int PriorityMax => (int)(Table.Find(PriorityKey)?.Integer ?? 0);
 
     public bool HasSingleActiveConsumer => Table.Find(SingleActiveKey)?.Flag == true;
@@ -38,10 +38,10 @@ internal readonly record struct QueueArguments(FieldTable Table)
 
     public bool NamesType => Table.Find(TypeKey) is not null;
 
-    /// <summary>These arguments, which name no type, for a quorum queue.</summary>
+    /// <summary>Returns these arguments with the quorum queue type added. They must not already contain a type.</summary>
     public FieldTable AsQuorum() => FieldTable.Of([.. Table.Fields, Field.Of(TypeKey, "quorum")]);
 
-    /// <summary>Throws <see cref="AmqpException"/> unless a new queue may have them.</summary>
+    /// <summary>Validates the arguments of a new queue. Throws <see cref="AmqpException"/> if they are invalid.</summary>
     /// <param name="queue">Describes the queue for the client.</param>
     public void Check(string queue, QueueBehavior behavior)
     {

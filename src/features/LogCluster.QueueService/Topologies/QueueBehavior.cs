@@ -5,10 +5,10 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// The rules that a queue gets at its declaration, and keeps, because its stored state depends on them. Release 0.9.0 knows neither, so
-/// both wait until an upgrade is finalized.
+/// The behavior flags fixed when a queue is declared, because its stored state depends on them. Release 0.9.0 supports neither, so both
+/// require a finalized upgrade.
 /// </summary>
-/// <param name="HasPriority255">Otherwise the priorities 254 and 255 are one.</param>
+/// <param name="HasPriority255">Whether priorities 254 and 255 are distinct.</param>
 /// <param name="FollowsRabbit43">
 /// As a quorum queue it has the rules of RabbitMQ 4.3: 32 priorities, delayed retries, and free returns.
 /// </param>

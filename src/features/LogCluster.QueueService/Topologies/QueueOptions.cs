@@ -8,8 +8,8 @@ using LogCluster.QueueService.Messages;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// The settings of a queue that its arguments and its policy can both give. As in RabbitMQ, of two limits the lower counts, and otherwise
-/// the argument. Null stands for no limit. Immutable.
+/// The effective settings of a queue, merged from its arguments and its policy. As in RabbitMQ, the lower of two limits applies; otherwise
+/// the argument wins. Null means no limit. Immutable.
 /// </summary>
 internal sealed class QueueOptions
 {
@@ -26,10 +26,10 @@ internal sealed class QueueOptions
     private const string ExchangeKey = "dead-letter-exchange";
     private const string RoutingKey = "dead-letter-routing-key";
 
-    /// <summary>That of RabbitMQ's quorum queues.</summary>
+    /// <summary>The default delivery limit of RabbitMQ quorum queues.</summary>
     private const int DefaultDeliveryLimit = 20;
 
-    /// <summary>That of a quorum queue in RabbitMQ 4.3.</summary>
+    /// <summary>The maximum priority of a RabbitMQ 4.3 quorum queue.</summary>
     private const int QuorumPriorityMax = 31;
 
     public QueueOptions(QueueRecord queue, AmqpPolicy? policy)
@@ -82,7 +82,7 @@ internal sealed class QueueOptions
         long? Limit(string key) => new[] { Argument(key)?.Integer, policy?.Definition.Find(key)?.Integer }.Where(limit => limit >= 0).Min();
     }
 
-    /// <summary>As a policy spells them. An argument has the prefix x-.</summary>
+    /// <summary>The supported policy keys. The corresponding queue arguments have the prefix x-.</summary>
     public static IReadOnlyList<string> Keys { get; } =
     [
         ExpiresKey,
@@ -99,24 +99,24 @@ internal sealed class QueueOptions
         RetryMaxKey,
     ];
 
-    /// <summary>The queue is deleted when it was not used for so long.</summary>
+    /// <summary>The idle time after which the queue is deleted.</summary>
     public long? ExpiresMs { get; }
 
-    /// <summary>The settings by which the core of the queue decides.</summary>
+    /// <summary>The settings passed to the delivery engine.</summary>
     public QueueDeclaration Declaration { get; }
 
-    /// <summary>A channel that holds a message for longer is closed.</summary>
+    /// <summary>The acknowledgement timeout. A channel that exceeds it is closed.</summary>
     public long? ConsumerTimeoutMs { get; }
 
     public Overflow Overflow { get; }
 
-    /// <summary>Null if dead messages are dropped; empty for the default exchange.</summary>
+    /// <summary>The dead-letter exchange: empty for the default exchange, and null if dead messages are dropped.</summary>
     public string? DeadLetterExchange { get; }
 
-    /// <summary>Null if dead letters keep their routing keys.</summary>
+    /// <summary>The routing key for dead letters; null to keep their original keys.</summary>
     public string? DeadLetterKey { get; }
 
-    /// <summary>The caller that has named the exchange; empty if the cluster had no authorizer.</summary>
+    /// <summary>The caller whose permissions apply to dead-lettering; empty if the cluster had no authorizer.</summary>
     public string DeadLetterOwner { get; }
 
     /// <summary>The caller whose policy adds the routing key to the exchange of an argument; otherwise empty.</summary>
@@ -124,7 +124,7 @@ internal sealed class QueueOptions
 
     public static bool IsRetryKey(string key) => key is RetryTypeKey or RetryMinKey or RetryMaxKey;
 
-    /// <summary>Why a key cannot have this value; null if it can, or is not one of <see cref="Keys"/>.</summary>
+    /// <summary>Returns why a value is invalid for a key, or null if it is valid or the key is not in <see cref="Keys"/>.</summary>
     public static string? FaultOf(string key, Field value) =>
         key switch
         {
@@ -155,7 +155,7 @@ internal sealed class QueueOptions
         };
 }
 
-/// <summary>How a queue keeps to the limits of its length.</summary>
+/// <summary>The action that a queue takes at its length limit.</summary>
 internal enum Overflow
 {
     None,

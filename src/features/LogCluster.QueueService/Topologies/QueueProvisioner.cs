@@ -16,15 +16,17 @@ using LogCluster.Rules;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Creates and deletes the topic and the share group of a queue. Both carry the queue's id in a setting. So each step may be repeated,
-/// also by the next leader, and none touches a topic or a group of somebody else. A null result asks for a repetition. Thread-safe.
+/// Creates and deletes a queue's topic and share group. Both store the queue id in a setting, so each step is idempotent, even across
+/// leaders, and never affects another topic or group. A null result means that the caller should retry. Thread-safe.
 /// </summary>
 internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, LeaderRouter router)
 {
     private const string FlushKey = "flush.policy";
     private const int PlacementRetryMs = 500;
 
-    /// <summary>For the topics that this node asks for in its own name, so the controller cannot count them.</summary>
+    /// <summary>
+    /// The mutation quotas for topics that this node creates under its own identity, which the controller cannot charge to a user.
+    /// </summary>
     private readonly MutationQuotas _mutations = new(() => (node.Image, node.Config, node.MonotonicMs));
 
     public Uuid TopicIdOf(AmqpQueue queue) => queue.Record.OwnsTopic ? FindOwnTopic(queue)?.Id ?? default : queue.Record.TopicId;
@@ -58,8 +60,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     }
 
     /// <summary>
-    /// Has the share states flushed like the messages, unless the operator has chosen a policy for them. Otherwise a loss of power could
-    /// take a delivery mark, and messages would come again without the flag redelivered. False if it must be repeated.
+    /// Enables flushing of the share state topic, unless the operator has set a policy. Otherwise a power failure could lose a delivery
+    /// mark, and redeliveries would lack the redelivered flag. Returns false if the caller must retry.
     /// </summary>
     public async Task<bool> MakeStatesDurableAsync()
     {
@@ -97,7 +99,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         return links.CallAsync<ChangeResult>(coordinator ?? NodeId.None, change);
     }
 
-    /// <summary>Runs on the coordinator of the group.</summary>
+    /// <summary>Checks, creates or deletes a queue's share group. Runs on the group coordinator.</summary>
     public async Task<ChangeResult?> ServeAsync(QueueGroupChange change)
     {
         var groups = node.Queues.Groups;
@@ -118,7 +120,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         }
     }
 
-    /// <summary>Gives each partition a state, unless it has one.</summary>
+    /// <summary>Initializes the share state of each partition that has none.</summary>
     private async Task<ChangeResult?> CreateGroupAsync(string groupId, TopicImage topic)
     {
         var partitions = topic.Partitions.Keys.ToDictionary(index => new TopicIdPartition(topic.Id, index), _ => ShareState.NoOffset);
@@ -157,8 +159,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     }
 
     /// <summary>
-    /// The topic counts in the quota of the queue's creator. But its rights may name only the queue: the frontend has checked those, and
-    /// this node then asks in its own name.
+    /// Creates a queue's topic within its creator's quota. If the creator's permissions cover only the queue, which the frontend has
+    /// checked, this node sends the request under its own identity.
     /// </summary>
     private Task<CreateTopicsResponse> CreateTopicAsync(AmqpQueue queue, CreateTopicsRequest request)
     {
@@ -183,8 +185,8 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     }
 
     /// <summary>
-    /// Takes over a placeholder that has no settings and no records. The topic is not replaced, so its readers go on, and a record
-    /// that comes at this moment is a message of the queue.
+    /// Adopts a placeholder topic without settings or records. The topic is not recreated, so its consumers continue, and a concurrently
+    /// produced record becomes a queue message.
     /// </summary>
     private async Task<ChangeResult?> TryAdoptAsync(AmqpQueue queue, TopicImage existing, CreateTopicsRequest.CreatableTopic wanted)
     {
@@ -205,7 +207,9 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         return error == ErrorCode.None && FindOwnTopic(queue) is null ? null : Outcome(error, $"the topic of {queue} cannot be configured");
     }
 
-    /// <summary>The rights on the queue will open this topic. So its creator must be allowed to read and write it anyway.</summary>
+    /// <summary>
+    /// Returns whether the queue's creator may already read and write the topic, since queue permissions will grant access to it.
+    /// </summary>
     private bool MayAdopt(AmqpQueue queue, TopicImage topic)
     {
         var access = node.Authorizer.AccessOf(CreatorOf(queue));
@@ -238,7 +242,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         };
     }
 
-    /// <summary>The retention of an exchange topic spares its pending messages.</summary>
+    /// <summary>Builds the creation request for a delayed exchange's topic. Its retention never deletes pending messages.</summary>
     private CreateTopicsRequest.CreatableTopic DelayTopicFor(AmqpQueue queue)
     {
         var topic = TopicFor(queue);
@@ -254,7 +258,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
 
     private Task<ErrorCode> MarkGroupAsync(AmqpQueue queue, string? id) => ConfigureAsync(GroupOf(queue), [(QueueResources.IdKey, id)]);
 
-    /// <summary>A null value removes its key.</summary>
+    /// <summary>Alters the settings of a topic or group. A null value removes its key.</summary>
     private async Task<ErrorCode> ConfigureAsync(ConfigResource resource, IEnumerable<(string Key, string? Value)> settings)
     {
         const sbyte Set = 0;
@@ -294,7 +298,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private static ChangeResult GroupExists(string id) =>
         Collision($"the group '{id}' exists and is not this queue's; choose another name");
 
-    /// <summary>The frontend tries once more, with a hash in the name.</summary>
+    /// <summary>Creates a name collision result, after which the frontend retries once with a hashed name.</summary>
     private static ChangeResult Collision(string text) =>
         new()
         {
@@ -306,7 +310,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     private static ChangeResult Refusal(string text) => TopologyMachine.Refusal(ReplyCode.PreconditionFailed, text);
 }
 
-/// <summary>The numbers travel between nodes.</summary>
+/// <summary>The operations on a queue's share group. The numeric values are part of the wire format.</summary>
 internal enum GroupStep : sbyte
 {
     CheckUnused,

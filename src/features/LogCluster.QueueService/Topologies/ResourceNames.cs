@@ -6,21 +6,23 @@ using LogCluster.Protocol;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Maps the names of queues and exchanges to those of topics and groups, which ACLs name too. A legal name stays, behind the prefix of its
-/// virtual host. Any other is made legal and gets a hash. No name reaches an internal topic or the prefix of another virtual host. The
-/// topic and the group of a queue also have a suffix, unless release 0.9.0 has named them.
+/// Maps queue and exchange names to the topic and group names used in storage and ACLs. A legal name only gets its virtual host's prefix;
+/// other names are sanitized and get a hash. No name maps to a system topic or into another virtual host's prefix. A queue's topic and
+/// group also have a suffix, unless release 0.9.0 created them.
 /// </summary>
 internal static class ResourceNames
 {
     public const string DefaultVirtualHost = "/";
 
-    /// <summary>No virtual host has this prefix, because theirs have no underscore.</summary>
+    /// <summary>
+    /// The prefix for names that would fall outside their virtual host. Virtual host prefixes have no underscore, so it cannot collide.
+    /// </summary>
     private const string EscapePrefix = "amqp_";
 
     private const int PrefixLengthMax = 60;
     private const int StemLengthMax = 160;
 
-    /// <param name="virtualHosts">All that the cluster has.</param>
+    /// <param name="virtualHosts">All virtual hosts of the cluster.</param>
     /// <param name="mustHash">The plain name has turned out to collide with that of another topic.</param>
     public static string Of(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash = false)
     {
@@ -30,7 +32,9 @@ internal static class ResourceNames
         return BelongsTo(virtualHost, resource, virtualHosts) ? resource : EscapePrefix + Hashed(name, StemLengthMax, IsOfTopic);
     }
 
-    /// <summary>The topic and the group of a new queue. The suffix has no dot, so it leads into the prefix of no virtual host.</summary>
+    /// <summary>
+    /// Returns the topic and group name for a new queue. The suffix has no dot, so it cannot complete a virtual host prefix.
+    /// </summary>
     public static string OfQueue(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash)
     {
         var resource = Of(virtualHost, name, virtualHosts, mustHash) + QueueResources.NameSuffix;
@@ -40,8 +44,8 @@ internal static class ResourceNames
     }
 
     /// <summary>
-    /// The name that a queue has in ACLs: it lacks what <see cref="OfQueue"/> has added. It is derived and not stored, because release
-    /// 0.9.0 drops the fields that it does not know when it rewrites a record.
+    /// Returns a queue's ACL name, without what <see cref="OfQueue"/> added. It is derived and not stored, because release 0.9.0 drops the
+    /// fields that it does not know when it rewrites a record.
     /// </summary>
     public static string InAcls(QueueRecord queue)
     {
@@ -60,7 +64,7 @@ internal static class ResourceNames
                 && !virtualHosts.Any(other => other != DefaultVirtualHost && BelongsTo(other, topic, []))
             : topic.StartsWith(PrefixOf(virtualHost), StringComparison.Ordinal);
 
-    /// <summary>Empty for the default virtual host.</summary>
+    /// <summary>Returns the topic name prefix of a virtual host; empty for the default virtual host.</summary>
     public static string PrefixOf(string virtualHost) =>
         virtualHost == DefaultVirtualHost ? ""
         : virtualHost.Length is > 0 and <= PrefixLengthMax && virtualHost.All(IsOfPrefix) ? $"{virtualHost}."

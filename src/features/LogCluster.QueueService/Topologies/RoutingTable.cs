@@ -6,7 +6,7 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>All that routing needs of a <see cref="Topology"/>, at one moment. Immutable, so a message is routed without a lock.</summary>
+/// <summary>A snapshot of the routing data of a <see cref="Topology"/>. Immutable, so a message is routed without a lock.</summary>
 internal sealed record RoutingTable
 {
     /// <summary>
@@ -14,10 +14,12 @@ internal sealed record RoutingTable
     /// </summary>
     public const int StepsMax = 1_000_000;
 
-    /// <summary>A denial is decided and audited each time.</summary>
+    /// <summary>The routing work charged per denial, which is evaluated and audited every time.</summary>
     private const int DenialSteps = 100;
 
-    /// <summary>A key of CC or BCC is decoded, and for the default exchange its queue is looked up and its right is checked.</summary>
+    /// <summary>
+    /// The routing work charged per CC or BCC key: decoding and, for the default exchange, queue lookup and authorization.
+    /// </summary>
     private const int KeySteps = 200;
 
     private const int FreeKeysMax = 8;
@@ -26,17 +28,17 @@ internal sealed record RoutingTable
 
     private ImmutableDictionary<Uuid, Destination> ById { get; init; } = ImmutableDictionary<Uuid, Destination>.Empty;
 
-    /// <summary>The exchanges and the delay queues, which exchanges know by their names.</summary>
+    /// <summary>The exchanges and delay queues, which other exchanges reference by name.</summary>
     private ImmutableDictionary<(string VirtualHost, string Name, bool IsQueue), Destination> ByName { get; init; } =
         ImmutableDictionary<(string, string, bool), Destination>.Empty;
 
     private ImmutableDictionary<Uuid, Ways> WaysFrom { get; init; } = ImmutableDictionary<Uuid, Ways>.Empty;
 
-    /// <summary>What the keys of a message cost its sender, beside the <see cref="RoutingWork"/> in exchanges.</summary>
+    /// <summary>Returns the work charged for a message's routing keys, in addition to the <see cref="RoutingWork"/> in exchanges.</summary>
     public static long ChargedStepsOf(List<string> keys) => Math.Max(0L, keys.Count - FreeKeysMax) * KeySteps;
 
     /// <summary>Adds or replaces a queue or an exchange. Call it again when the policy of an exchange has changed.</summary>
-    /// <param name="bindings">Those that begin at it. They count only if it is new.</param>
+    /// <param name="bindings">The outgoing bindings, used only for a new exchange.</param>
     public RoutingTable With(Destination destination, IEnumerable<AmqpBinding> bindings)
     {
         var table = this with
@@ -64,10 +66,10 @@ internal sealed record RoutingTable
     public RoutingTable Without(AmqpBinding binding) => Change(binding.Record.Source, index => index.Without(binding));
 
     /// <summary>
-    /// Adds the queues that a message reaches, each one once. Each exchange is visited once too, so circles end. If the work is exceeded,
-    /// the message reaches none.
+    /// Routes a message and adds each target queue once. Each exchange is visited once, so cycles terminate. If the work limit is exceeded,
+    /// no queue is added.
     /// </summary>
-    /// <returns>A target whose way was closed because its maker has lost a right; null if there was none.</returns>
+    /// <returns>A target that was skipped because the route's owner has lost a permission; null if there was none.</returns>
     public Destination? Route(
         Uuid exchangeId,
         List<string> keys,
@@ -132,7 +134,10 @@ internal sealed record RoutingTable
     private static (string, string, bool) NameOf(Destination destination) =>
         (destination.VirtualHost, destination.Name, destination is AmqpQueue);
 
-    /// <summary>Compaction may leave a binding before its exchange, which then gets it when it is added.</summary>
+    /// <summary>
+    /// Updates an exchange's binding index. Compaction may put a binding before its exchange; it is then indexed when the exchange is
+    /// added.
+    /// </summary>
     private RoutingTable Change(Uuid exchange, Func<IBindingIndex, IBindingIndex> change) =>
         WaysFrom.GetValueOrDefault(exchange) is { Index: { } index } ways
             ? this with
@@ -141,7 +146,9 @@ internal sealed record RoutingTable
             }
             : this;
 
-    /// <summary>The ways out of an exchange. The alternate exchange and its owner are copied, because a policy changes them.</summary>
+    /// <summary>
+    /// The outgoing routes of an exchange. The alternate exchange and its owner are copied, because a policy changes them.
+    /// </summary>
     /// <param name="Index">Null for a type that this version does not know.</param>
     private sealed record Ways(IBindingIndex? Index, string? Alternate, RouteOwner Owner);
 }

@@ -13,7 +13,7 @@ namespace LogCluster.QueueService.Topologies;
 /// id of its object, and the value a kind and the object. Bindings name their ends by id, and one whose end is missing leads nowhere. So
 /// compaction may leave the records in any order, and one tombstone deletes an object with any number of bindings. Not thread-safe.
 /// </summary>
-/// <param name="routes">It keeps a <see cref="RoutingTable"/>. The state of the leader needs none.</param>
+/// <param name="routes">Whether to maintain a <see cref="RoutingTable"/>. The state of the leader needs none.</param>
 internal sealed class Topology(bool routes = false)
 {
     private readonly Dictionary<Uuid, Destination> _destinations = [];
@@ -24,7 +24,7 @@ internal sealed class Topology(bool routes = false)
     private readonly Dictionary<Uuid, AmqpPolicy> _policies = [];
     private readonly Dictionary<Principal, long> _bytesByUser = [];
 
-    /// <summary>The table with the changes so far, also in the middle of a record.</summary>
+    /// <summary>The routing table under construction, which may reflect a partly applied record.</summary>
     private RoutingTable? _nextRoutes = routes ? RoutingTable.Empty : null;
     private volatile RoutingTable _routes = RoutingTable.Empty;
     private long _lastSerial;
@@ -42,12 +42,12 @@ internal sealed class Topology(bool routes = false)
 
     public IEnumerable<AmqpExchange> Exchanges => _exchanges.Values;
 
-    /// <summary>In every phase.</summary>
+    /// <summary>All queues, in any lifecycle phase.</summary>
     public IEnumerable<AmqpQueue> Queues => _queues.Values;
 
     public IEnumerable<AmqpPolicy> Policies => _policies.Values;
 
-    /// <summary>Rises with each change of a policy.</summary>
+    /// <summary>A counter that increases with each policy change.</summary>
     public long PolicyChanges { get; private set; }
 
     /// <param name="value">Null deletes the object.</param>
@@ -62,7 +62,7 @@ internal sealed class Topology(bool routes = false)
     }
 
     /// <summary>
-    /// Whether an owner may add something, within its share of so much memory. Without an authorizer there are no owners.
+    /// Returns whether an owner's share of the memory limit allows another object. Without an authorizer there are no owners.
     /// </summary>
     public bool HasRoom(string owner, long limitBytes) =>
         Caller.TryParse(owner)?.Principal is { } user
@@ -73,14 +73,14 @@ internal sealed class Topology(bool routes = false)
 
     public AmqpExchange? FindExchange(string virtualHost, string name) => _exchanges.GetValueOrDefault((virtualHost, name));
 
-    /// <summary>In any phase.</summary>
+    /// <summary>Returns a queue in any lifecycle phase, or null.</summary>
     public AmqpQueue? FindQueue(string virtualHost, string name) => _queues.GetValueOrDefault((virtualHost, name));
 
     public AmqpBinding? FindBinding(Uuid id) => _bindings.GetValueOrDefault(id);
 
     public AmqpBinding? FindBinding(BindingRecord like) => _byIdentity.GetValueOrDefault(new AmqpBinding(like).Identity);
 
-    /// <summary>Returns the exchange or queue that the record replaces or deletes.</summary>
+    /// <summary>Applies a record, and returns the exchange or queue that it replaces or deletes, if any.</summary>
     /// <param name="value">Empty for a tombstone. A kind that this version does not know is skipped.</param>
     public Destination? Apply(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {

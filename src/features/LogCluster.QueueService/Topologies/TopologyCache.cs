@@ -13,17 +13,21 @@ using LogCluster.Records;
 
 namespace LogCluster.QueueService.Topologies;
 
-/// <summary>This node's copy of the topology, and its way to the leader; see <see cref="TopologyLeases"/>. Thread-safe.</summary>
-/// <param name="onQueueDeleted">Gets the id of each queue that was ready and is no more.</param>
+/// <summary>
+/// Caches the topology on this node and forwards changes to the topology leader; see <see cref="TopologyLeases"/>. Thread-safe.
+/// </summary>
+/// <param name="onQueueDeleted">Gets the id of each queue that is no longer ready.</param>
 /// <param name="onOptionsChanged">Called when queues may have other options.</param>
 internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uuid> onQueueDeleted, Action onOptionsChanged)
 {
     private const int RetryPauseMs = 50;
 
-    /// <summary>A copy that is older may miss a tombstone, which compaction removes after an hour.</summary>
+    /// <summary>
+    /// The staleness at which the cache is reloaded. An older cache could miss a tombstone, which compaction removes after an hour.
+    /// </summary>
     private const int AgeMsMax = 1_200_000;
 
-    /// <summary>The time that a fail-over may take after the session of the former leader has timed out.</summary>
+    /// <summary>The time that a failover may take after the session of the former leader has timed out.</summary>
     private const int FailOverMs = 5_000;
 
     private static readonly TimeSpan CatchUpMax = TimeSpan.FromSeconds(1);
@@ -40,7 +44,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     private long _lastHeardMs = long.MaxValue;
     private volatile bool _wasLeaderInDoubt;
 
-    /// <summary>True while the copy has every change that was confirmed to a client.</summary>
+    /// <summary>Whether this node holds a lease, which guarantees that the cache has every change confirmed to a client.</summary>
     public bool HasLease
     {
         get
@@ -57,19 +61,19 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     /// <summary>True if the leader had no contact with the controller when it last responded.</summary>
     public bool WasLeaderInDoubt => _wasLeaderInDoubt;
 
-    /// <summary>Says so in a sentence if no leader has responded for longer than a fail-over takes; otherwise null.</summary>
+    /// <summary>An outage message if no leader has responded for longer than a failover takes; otherwise null.</summary>
     public string? Outage =>
         !HasLease && Volatile.Read(ref _lastHeardMs) < node.MonotonicMs - node.Config.BrokerSessionTimeoutMs - FailOverMs
             ? "This node runs, but reaches no leader of __amqp_topology, so it serves no queue. Most nodes may be down."
             : null;
 
-    /// <summary>The copy has all records below this offset.</summary>
+    /// <summary>The offset below which the cache has applied all records.</summary>
     public long AppliedOffset => _applied.Current;
 
-    /// <summary>The copy shows no record from this offset on.</summary>
+    /// <summary>An exclusive upper bound on the offsets of the records visible in the cache.</summary>
     public long SeenOffset => Volatile.Read(ref _seenOffset);
 
-    /// <summary>Rises after each change of the copy, and when it gets a lease after having none.</summary>
+    /// <summary>A counter that increases after each cache change, and when the node regains a lease.</summary>
     public long Version => Volatile.Read(ref _version);
 
     public List<AmqpPolicy> Policies
@@ -81,7 +85,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         }
     }
 
-    /// <summary>With the delay queues, which clients must not see.</summary>
+    /// <summary>All ready queues, including delay queues, which clients must not see.</summary>
     public List<AmqpQueue> Queues
     {
         get
@@ -91,7 +95,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         }
     }
 
-    /// <summary>The exchanges and queues of clients.</summary>
+    /// <summary>The exchanges and queues visible to clients.</summary>
     public List<Destination> Destinations
     {
         get
@@ -121,21 +125,23 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             return IfReady(_state.Find(id));
     }
 
-    /// <summary>Under the lock, because a queue has another policy for a moment while its own is replaced.</summary>
+    /// <summary>
+    /// Returns a ready queue's options, or null. Takes the lock, because a queue briefly has another policy while its own is replaced.
+    /// </summary>
     public QueueOptions? OptionsOf(Uuid queue)
     {
         lock (_lock)
             return IfReady(_state.Find(queue))?.Options;
     }
 
-    /// <summary>The declaration of a queue in any phase; null if the copy lacks it.</summary>
+    /// <summary>Returns the declaration of a queue in any phase, or null if it is not cached.</summary>
     public QueueDeclaration? DeclarationOf(Uuid queue)
     {
         lock (_lock)
             return (_state.Find(queue) as AmqpQueue)?.Options.Declaration;
     }
 
-    /// <summary>The hidden queue with the pending messages of an exchange; null unless it delays.</summary>
+    /// <summary>Returns the hidden delay queue of an exchange, or null if it is not a delayed exchange.</summary>
     public AmqpQueue? DelayQueueOf(AmqpExchange exchange)
     {
         lock (_lock)
@@ -169,24 +175,24 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         RoutingWork work
     ) => _state.Routes.Route(exchange.Id, keys, properties, node.Authorizer, queues, work);
 
-    /// <summary>Makes one attempt at a change. After a result, this copy has the change. After null, the caller may repeat it.</summary>
+    /// <summary>Submits a change once, and waits until this cache reflects the result. Returns null if the caller should retry.</summary>
     public async Task<ChangeResult?> TryChangeAsync(IMessage change)
     {
         var result = await links.CallAsync<ChangeResult>(node.LeaderOf(Topic, 0), change);
         return result is not null && await _applied.WaitForAsync(result.Offset, CatchUpMax) == WaitOutcome.Reached ? result : null;
     }
 
-    /// <summary>The metadata shows this node as fenced, so the leader may have stopped waiting for it.</summary>
+    /// <summary>Shortens the lease because this node was fenced, so the leader may have stopped waiting for it.</summary>
     public void OnFenced() => Volatile.Write(ref _fencedMs, node.MonotonicMs);
 
-    /// <summary>Runs until the node stops.</summary>
+    /// <summary>Follows the topology log until the node stops.</summary>
     public async Task RunAsync()
     {
         while (!node.IsStopped)
             await FollowAsync();
     }
 
-    /// <summary>Reads the log from its start. The former copy stays in use until the new one has caught up.</summary>
+    /// <summary>Reads the log from its start. The previous state stays in use until the new one has caught up.</summary>
     private async Task FollowAsync()
     {
         var state = new Topology(routes: true);

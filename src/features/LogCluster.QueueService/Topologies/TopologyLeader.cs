@@ -23,7 +23,7 @@ namespace LogCluster.QueueService.Topologies;
 /// </summary>
 internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 {
-    /// <summary>Shorter than the timeout of a call, so that repeated calls do not pile up.</summary>
+    /// <summary>The timeout of a change. It is shorter than the call timeout, so that retries do not pile up.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
     private readonly AmqpContext _node;
@@ -31,7 +31,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     private readonly TopologyCache _cache;
     private readonly CoordinatorShards<TopologyMachine> _shards;
 
-    /// <summary>The queues that are being worked on. A task has a result if its queue was not created.</summary>
+    /// <summary>The running provisioning tasks by queue id. A task's result is non-null if creation was rejected.</summary>
     private readonly Dictionary<Uuid, Task<ChangeResult?>> _steps = [];
 
     private volatile TopologyLeases? _leases;
@@ -75,7 +75,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 
     public override void OnLoaded(PartitionList partitions, int count, Duration duration) => Log.LogAmqpTopologyLoaded(count, duration);
 
-    /// <summary>Responds to a node's call. Null if that node should try again.</summary>
+    /// <summary>Responds to a node's call. Returns null if that node should try again.</summary>
     public async Task<IMessage?> ServeAsync(Incoming call)
     {
         if (_leases is not { } leases)
@@ -101,7 +101,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         return leases == _leases ? new ChangeResult { Offset = offset } : null;
     }
 
-    /// <summary>Deletes the queues that are lost, and goes on with those that are half done. True if nothing was left to do.</summary>
+    /// <summary>Deletes lost queues, and resumes incomplete creations and deletions. Returns true if nothing was left to do.</summary>
     public async Task<bool> TidyAsync()
     {
         if (_leases is null)
@@ -121,7 +121,9 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         return await ChangeAsync(_ => null, _ => null) is not null && await TryUpgradeStatesAsync() && due.Count == 0;
     }
 
-    /// <summary>An older release has made its queues without durable states.</summary>
+    /// <summary>
+    /// Enables share state flushing for queues that an older release created without it. Returns false if the caller must retry.
+    /// </summary>
     private async Task<bool> TryUpgradeStatesAsync()
     {
         try
@@ -135,7 +137,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         }
     }
 
-    /// <summary>Runs a command, and then all that follows from it. Null if that takes too long, or the leadership ends.</summary>
+    /// <summary>Runs a command and the provisioning and cleanup that it requires. Returns null on timeout or loss of leadership.</summary>
     /// <param name="subject">Finds the queue whose topic and group the change may concern.</param>
     private async Task<ChangeResult?> ChangeAsync(Func<TopologyMachine, ChangeResult?> command, Func<Topology, Destination?> subject)
     {

@@ -16,7 +16,9 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
 {
     public const int LeaseMs = 4_000;
 
-    /// <summary>The lease of a node that is fenced, or cannot rule that out. So a dead node holds up changes only briefly.</summary>
+    /// <summary>
+    /// The lease duration of a node that is or may be fenced. It is short, so that a dead node delays changes only briefly.
+    /// </summary>
     public const int FencedLeaseMs = 1_000;
 
     private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
@@ -28,7 +30,9 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
 
     private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
 
-    /// <summary>The predecessor may have committed all of it, while the high watermark here is still lower.</summary>
+    /// <summary>
+    /// The log end offset at election. The previous leader may have committed up to it, even if the local high watermark is lower.
+    /// </summary>
     private readonly long _inheritedEnd = partition.Log.LogEndOffset;
 
     private readonly long _overlapEndMs = node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt);
@@ -41,7 +45,10 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
 
     public long CommittedOffset => partition.HighWatermark.Current;
 
-    /// <summary>A leader that hears neither from the controller nor from all its followers may have a successor.</summary>
+    /// <summary>
+    /// Whether this leader may grant leases. A leader that hears neither from the controller nor from all its followers may have a
+    /// successor.
+    /// </summary>
     private bool MayGrant =>
         partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasLeaderLease);
 
@@ -55,7 +62,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
         return Math.Max(0, Partition.LeaderLeaseMs - silentMs);
     }
 
-    /// <summary>Null if this node cannot grant the lease.</summary>
+    /// <summary>Serves a topology fetch and renews the caller's lease. Returns null if this node cannot grant it.</summary>
     public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
     {
         if (!node.IsLive(holder))

@@ -9,8 +9,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Decides the changes of the topology on its leader. Each command may be repeated: it creates an object unless the name is taken, or
-/// deletes one by its id. The frontend then judges what it finds in its own copy. A command returns null, or why it is refused.
+/// The state machine that decides topology changes on the leader. Commands are idempotent: each creates an object unless the name exists,
+/// or deletes one by id. The frontend then checks the result in its own cache. A command returns null, or the reason for its rejection.
 /// </summary>
 internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
 {
@@ -142,7 +142,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         return null;
     }
 
-    /// <summary>Gives a queue its next phase, unless it has changed since the caller read it.</summary>
+    /// <summary>Moves a queue to a new phase, unless its phase has changed since the caller read it.</summary>
     public void Move(AmqpQueue queue, QueuePhase phase, Uuid topicId)
     {
         if ((State.Find(queue.Id) as AmqpQueue)?.Phase != queue.Phase || queue.Phase == phase)
@@ -175,7 +175,9 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         }
     }
 
-    /// <summary>Refuses to give a tiered queue a limit of its length. The end of a policy may do that too, by uncovering another.</summary>
+    /// <summary>
+    /// Rejects a policy change that would give a tiered queue a length limit. Deleting a policy can do so too, by exposing another.
+    /// </summary>
     private ChangeResult? RefusalForTiering(Uuid policyId, PolicyRecord? replacement)
     {
         var tiered = State
