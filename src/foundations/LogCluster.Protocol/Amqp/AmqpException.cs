@@ -2,12 +2,14 @@ using System.Text.Json;
 
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>Refuses a request of a client. Its code is that of AMQP 0-9-1, whose section 4.8 says what it closes.</summary>
+/// <summary>
+/// Rejects a client request with an AMQP 0-9-1 reply code. Section 4.8 defines whether it closes the channel or the connection.
+/// </summary>
 internal sealed class AmqpException(ReplyCode code, string reason) : Exception(reason)
 {
     public ReplyCode Code => code;
 
-    /// <summary>The protocol's number for the kind of request that has caused it; 0 while that is not known.</summary>
+    /// <summary>The id of the protocol method that caused the error; 0 if unknown.</summary>
     public int Cause { get; set; }
 
     public bool ClosesConnection => code is ReplyCode.ConnectionForced or >= ReplyCode.FrameError;

@@ -5,14 +5,14 @@ using System.Text.Unicode;
 namespace LogCluster.Protocol.Amqp;
 
 /// <summary>
-/// A message as it travels inside the cluster, in one piece of memory. All before the body is its head.
+/// A message in the cluster's internal format, in one contiguous buffer. Everything before the body is the head.
 /// <code>
 /// exchange (short string) | routing key (short string) | origin (octet) | size (3 octets) | properties | body
 /// </code>
 /// </summary>
 internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 {
-    /// <summary>RabbitMQ's default.</summary>
+    /// <summary>The maximum body size, which is RabbitMQ's default.</summary>
     public const int BodyBytesMax = 16 << 20;
 
     /// <summary>The name of the record header that stores the <see cref="Head"/>.</summary>
@@ -20,10 +20,10 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 
     private const int SizeMask = 0xFF_FFFF;
 
-    /// <summary>An estimate of its memory, with the objects that track it.</summary>
+    /// <summary>The estimated memory use, including the objects that track the message.</summary>
     public int MemoryBytes => MemoryBytesOf(Bytes.Length);
 
-    /// <summary>Exchange and routing key, encoded as the methods that carry a message have them.</summary>
+    /// <summary>The exchange and routing key, encoded as in the AMQP methods that carry a message.</summary>
     public ReadOnlySpan<byte> Route => Bytes.Span[..RouteBytes];
 
     public ReadOnlySpan<byte> RoutingKey => Route[(Route[0] + 2)..];
@@ -34,7 +34,7 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 
     public ReadOnlyMemory<byte> Body => Bytes[HeadBytes..];
 
-    /// <summary>The cluster has written its header x-death, and not its publisher.</summary>
+    /// <summary>Whether the message was dead-lettered, so that its x-death header comes from the cluster and not the publisher.</summary>
     public bool IsDeadLetter => Origin != MessageOrigin.Published;
 
     public MessageOrigin Origin => (MessageOrigin)Bytes.Span[RouteBytes];
@@ -54,7 +54,7 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         return [checked((byte)exchangeUtf8.Length), .. exchangeUtf8, checked((byte)keyUtf8.Length), .. keyUtf8];
     }
 
-    /// <summary>The bytes of a message whose body the caller fills in.</summary>
+    /// <summary>Allocates a message buffer and writes the head. The caller fills in the body.</summary>
     public static byte[] Allocate(ReadOnlySpan<byte> route, ReadOnlySpan<byte> properties, int bodyBytes)
     {
         var bytes = new byte[route.Length + sizeof(int) + properties.Length + bodyBytes];
@@ -77,7 +77,7 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         return new(bytes);
     }
 
-    /// <summary>Joins a head from the log with its body. Null if the head is malformed, since any producer can write one.</summary>
+    /// <summary>Joins a head from the log with its body. Returns null if the head is malformed, since any producer can write one.</summary>
     public static AmqpMessage? TryJoin(ReadOnlySpan<byte> head, ReadOnlySpan<byte> body)
     {
         byte[] bytes = [.. head, .. body];
@@ -97,7 +97,7 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 
     public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span, Origin);
 
-    /// <summary>Its routing key, and those of the header CC.</summary>
+    /// <summary>Returns the routing key and, unless dead-lettering replaced that key, the keys in the CC header.</summary>
     public List<string> ListKeys() =>
         Origin == MessageOrigin.DeadLetterWithNewKey
             ? [Encoding.UTF8.GetString(RoutingKey)]
@@ -108,12 +108,12 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
             ];
 }
 
-/// <summary>How a message has come into its queue. The numbers are stored.</summary>
+/// <summary>How a message entered its queue. The numeric values are persisted.</summary>
 internal enum MessageOrigin : byte
 {
     Published,
     DeadLetter,
 
-    /// <summary>Its header CC is still there, but no longer routes.</summary>
+    /// <summary>Dead-lettered with a new routing key. The CC header remains, but is no longer used for routing.</summary>
     DeadLetterWithNewKey,
 }

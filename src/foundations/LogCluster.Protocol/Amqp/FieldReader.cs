@@ -4,7 +4,10 @@ using System.Text.Unicode;
 
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>Reads the data types of section 4.2.5, by their names there. Throws <see cref="AmqpException"/> for malformed bytes.</summary>
+/// <summary>
+/// Reads the data types of AMQP 0-9-1 section 4.2.5, under their names in the specification. Throws <see cref="AmqpException"/> for
+/// malformed bytes.
+/// </summary>
 internal ref struct FieldReader(ReadOnlyMemory<byte> bytes)
 {
     /// <summary>The unread bits of an octet, below a leading one. Consecutive bits share an octet.</summary>
@@ -46,14 +49,14 @@ internal ref struct FieldReader(ReadOnlyMemory<byte> bytes)
 
     public ReadOnlyMemory<byte> LongBytes() => Take(Long());
 
-    /// <summary>A short string.</summary>
+    /// <summary>Reads a short string, which must be valid UTF-8.</summary>
     public string Text()
     {
         var text = ShortBytes().Span;
         return Utf8.IsValid(text) ? Encoding.UTF8.GetString(text) : throw new AmqpException(ReplyCode.SyntaxError, "a name is not UTF-8");
     }
 
-    /// <summary>A checked copy of a field table.</summary>
+    /// <summary>Reads, validates and copies a field table.</summary>
     public FieldTable Table() => FieldTable.Checked(LongBytes().ToArray());
 
     public readonly void ExpectEnd()

@@ -4,7 +4,7 @@ using LogCluster.Core.Wire;
 
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>Typed values by name, with RabbitMQ's type codes. It stays encoded, so it comes back exactly as it was sent.</summary>
+/// <summary>An AMQP field table with RabbitMQ's type codes. It stays encoded, so it round-trips byte for byte.</summary>
 /// <param name="Bytes">The entries, without the size before them.</param>
 internal readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
 {
@@ -13,14 +13,14 @@ internal readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
 
     public IEnumerable<Field> Fields => Bytes.IsEmpty ? [] : Field.AllIn(Bytes, haveNames: true);
 
-    /// <summary>Equal for tables with the same values, in whichever order.</summary>
+    /// <summary>A canonical string that is equal for tables with the same entries in any order.</summary>
     public string Identity =>
         string.Join(
             ',',
             Fields.Select(one => $"{one.Name.Length}:{one.Name}{one.Identity.Length}:{one.Identity}").Order(StringComparer.Ordinal)
         );
 
-    /// <summary>Throws <see cref="AmqpException"/> unless the bytes are a table.</summary>
+    /// <summary>Validates and wraps an encoded table. Throws <see cref="AmqpException"/> if it is malformed.</summary>
     public static FieldTable Checked(ReadOnlyMemory<byte> bytes)
     {
         Check(bytes, haveNames: true, DepthMax);
@@ -60,8 +60,8 @@ internal readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
     }
 }
 
-/// <summary>An entry of a table, or without a name one of an array. Each typed property is null for a value of another type.</summary>
-/// <param name="Value">Without the size that some types have.</param>
+/// <summary>A table entry, or an unnamed array item. Each typed property is null for a value of another type.</summary>
+/// <param name="Value">The encoded value, without any length prefix.</param>
 internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, ReadOnlyMemory<byte> Value)
 {
     public string Name => Encoding.UTF8.GetString(NameUtf8.Span);
@@ -104,7 +104,7 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
             _ => null,
         };
 
-    /// <summary>Equal for equal values, also for integers of different widths.</summary>
+    /// <summary>A canonical string that is equal for equal values, including integers of different widths.</summary>
     public string Identity =>
         Integer is { } number ? $"l{number}" : $"{(IsTextOrBytes ? 'S' : Type)}{Encoding.Latin1.GetString(Value.Span)}";
 
@@ -114,7 +114,7 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
 
     public static Field Of(string name, FieldTable table) => new(Encoding.UTF8.GetBytes(name), 'F', table.Bytes);
 
-    /// <param name="type">One with eight bytes: a long integer or a timestamp.</param>
+    /// <param name="type">An eight-byte type: a long integer or a timestamp.</param>
     public static Field Of(string name, long number, char type = 'l')
     {
         var bytes = new byte[sizeof(long)];
@@ -122,7 +122,7 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
         return new(Encoding.UTF8.GetBytes(name), type, bytes);
     }
 
-    /// <summary>An array. The names of its items do not count.</summary>
+    /// <summary>Creates an array field. The item names are ignored.</summary>
     public static Field Of(string name, IEnumerable<Field> items)
     {
         using var writer = new WireWriter();
@@ -163,7 +163,7 @@ internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, 
         writer.WriteRaw(Value.Span);
     }
 
-    /// <summary>The value, for the text of an error.</summary>
+    /// <summary>Formats the value for an error message.</summary>
     public override string ToString() => Text ?? (Flag is { } flag ? (flag ? "true" : "false") : Integer?.ToString() ?? $"of type {Type}");
 
     private static int? FixedBytesOf(char type) =>

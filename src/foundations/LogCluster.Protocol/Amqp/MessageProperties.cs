@@ -4,15 +4,17 @@ using System.Text;
 
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>The properties of the class basic, as a content header has them: flags, and a value for each flag that is set.</summary>
+/// <summary>The AMQP basic properties, encoded as in a content header: flags, then a value for each flag that is set.</summary>
 internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 {
-    /// <summary>The limit at a publish. It leaves room for the address of direct replies.</summary>
+    /// <summary>The maximum size of published properties. It leaves room for a direct reply-to address.</summary>
     public const int BytesMax = FrameRoomBytes - 100;
 
     public const int TtlAndPriorityFlags = (1 << ExpirationBit) | (1 << PriorityBit);
 
-    /// <summary>They must fit into the largest frame of AMQP 0-9-1, beside its own 8 bytes and behind class, weight and size.</summary>
+    /// <summary>
+    /// The space for properties in the largest AMQP 0-9-1 frame, after 8 bytes of framing and the class, weight and body size.
+    /// </summary>
     private const int FrameRoomBytes = (128 << 10) - 8 - 12;
 
     private const int FirstBit = 15;
@@ -27,7 +29,7 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     private const int UserIdBit = 4;
     private const int LastBit = 2;
 
-    /// <summary>Only the delivery mode 2.</summary>
+    /// <summary>Properties that contain only delivery mode 2 (persistent).</summary>
     public static MessageProperties Persistent { get; } = new(new byte[] { 0x10, 0, 2 });
 
     /// <summary>The property names of AMQP 0-9-1, in the order of their flags from the highest bit on.</summary>
@@ -53,14 +55,16 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     public string? Expiration => TextAt(ExpirationBit);
 
-    /// <summary>The expiration, if it is a number.</summary>
+    /// <summary>The expiration property in milliseconds; null if it is absent or not a number.</summary>
     public long? TtlMs => long.TryParse(Expiration, NumberStyles.None, CultureInfo.InvariantCulture, out var ms) ? ms : null;
 
     public bool FitIntoFrame => Bytes.Length <= FrameRoomBytes;
 
     private ushort Flags => new FieldReader(Bytes).Short();
 
-    /// <summary>Throws <see cref="AmqpException"/> if they are malformed, and would break the consumer that gets them.</summary>
+    /// <summary>
+    /// Validates the properties. Throws <see cref="AmqpException"/> if they are malformed or exceed a frame, which would break a consumer.
+    /// </summary>
     public void Check()
     {
         if (Find(LastBit).End.Value != Bytes.Length || Flags % (1 << LastBit) != 0 || !FitIntoFrame)
@@ -100,7 +104,7 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     public MessageProperties WithoutExpiration() => With(ExpirationBit, [], []);
 
-    /// <param name="size">Empty removes the value.</param>
+    /// <param name="size">The length prefix; empty to remove the property.</param>
     private MessageProperties With(int bit, ReadOnlySpan<byte> size, ReadOnlySpan<byte> value)
     {
         var old = Find(bit);
@@ -122,7 +126,7 @@ internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     private string? TextAt(int bit) => Has(bit) ? Encoding.UTF8.GetString(Bytes.Span[Find(bit)][1..]) : null;
 
-    /// <summary>The place of a value with its size. For an absent one it is empty.</summary>
+    /// <summary>Returns the byte range of a property, including its length prefix. The range is empty if the property is absent.</summary>
     private Range Find(int wanted)
     {
         var reader = new FieldReader(Bytes);
