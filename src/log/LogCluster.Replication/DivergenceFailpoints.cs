@@ -3,8 +3,9 @@ using LogCluster.Core;
 namespace LogCluster.Replication;
 
 /// <summary>
-/// How two replicas find where their logs diverge: they compare where each leader epoch ended (KIP-101, KIP-279, KIP-595). Both kinds of
-/// replication decide by these rules. The simulator replaces single rules by mistakes, to show that it would notice them.
+/// Failpoints that inject bugs into log divergence detection. Raft and ISR replication both compare the end offsets of leader epochs
+/// (KIP-101, KIP-279, KIP-595). The defaults are the production behavior; only tests and the simulator override them, to prove that their
+/// checks detect each bug.
 /// </summary>
 internal abstract class DivergenceFailpoints
 {

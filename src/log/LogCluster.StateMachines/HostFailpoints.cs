@@ -1,8 +1,8 @@
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// The rules behind the promises of a host, each a pure function. Production uses this class alone. The simulator replaces single rules
-/// with wrong ones, to prove that its checks notice.
+/// Failpoints that inject bugs into a state machine host. Each is a safety decision, written as a pure function. The defaults are the
+/// production behavior; only tests and the simulator override them, to prove that their checks detect each bug.
 /// </summary>
 public class HostFailpoints
 {

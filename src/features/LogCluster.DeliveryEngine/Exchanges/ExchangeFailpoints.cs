@@ -3,7 +3,10 @@ using LogCluster.DeliveryEngine.Store;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
-/// <summary>The rules behind the promises of an exchange. Only the simulator replaces them, to prove that its checks notice.</summary>
+/// <summary>
+/// Failpoints that inject bugs into exchanges. The defaults are the production behavior; only tests and the simulator override them, to
+/// prove that their checks detect each bug.
+/// </summary>
 public class ExchangeFailpoints : StoreFailpoints
 {
     public static readonly ExchangeFailpoints Right = new();

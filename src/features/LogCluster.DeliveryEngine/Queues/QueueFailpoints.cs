@@ -3,7 +3,10 @@ using LogCluster.DeliveryEngine.Shipping;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>The rules behind the promises of a queue. Only the simulator replaces them, to prove that its checks notice.</summary>
+/// <summary>
+/// Failpoints that inject bugs into queues. The defaults are the production behavior; only tests and the simulator override them, to prove
+/// that their checks detect each bug.
+/// </summary>
 public class QueueFailpoints
 {
     public static readonly QueueFailpoints Right = new();

@@ -204,7 +204,10 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
     }
 }
 
-/// <summary>The rules behind the promise of a <see cref="Shipper"/>. Only tests replace them, to prove that their checks notice.</summary>
+/// <summary>
+/// Failpoints that inject bugs into a <see cref="Shipper"/>. The defaults are the production behavior; only tests and the simulator
+/// override them, to prove that their checks detect each bug.
+/// </summary>
 public class ShippingFailpoints
 {
     public static readonly ShippingFailpoints Right = new();

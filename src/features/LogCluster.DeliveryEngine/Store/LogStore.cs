@@ -210,7 +210,10 @@ internal sealed class LogStore
     }
 }
 
-/// <summary>The rules behind the promises of a store. Only the simulator replaces them.</summary>
+/// <summary>
+/// Failpoints that inject bugs into a log store. The defaults are the production behavior; only tests and the simulator override them, to
+/// prove that their checks detect each bug.
+/// </summary>
 public abstract class StoreFailpoints
 {
     /// <summary>An older run may still have the deleted entry.</summary>
