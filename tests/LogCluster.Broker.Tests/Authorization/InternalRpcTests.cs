@@ -175,7 +175,7 @@ public sealed class InternalRpcTests
     /// <summary>A client of a cluster that is not finalized, which checks the request that a node would decode.</summary>
     private sealed class LegacyLoopback(RpcCall row, IMessage expected) : RpcClient(isFinalized: false)
     {
-        protected override Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+        public override Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,
             short version,
             TimeSpan timeout,

@@ -42,7 +42,7 @@ public sealed class GuardedMembersTests
         ["TopicService"] = ["CreateAsync", "CreateMissingAsync", "DeleteAsync"],
         ["InternalProducer"] = ["Owners"],
         ["InternalConsumer"] = [],
-        ["QueueFrontend"] = ["Connections", "Node", "Topology"],
+        ["QueueFrontend"] = ["Connections", "Isolation", "Node", "Topology"],
         ["WriterTable"] = [],
         ["NodeLinks"] = [],
         ["Attachment"] = [],

@@ -22,7 +22,7 @@ internal sealed class TestRpc(TestConnection connection, bool isFinalized = true
             await cluster.Delay(TimeSpan.FromSeconds(1));
         });
 
-    protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+    public override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> carrier,
         short version,
         TimeSpan timeout,

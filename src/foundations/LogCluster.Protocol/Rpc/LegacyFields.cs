@@ -28,15 +28,15 @@ internal static class LegacyFields
         ("its dead letters have lost a right", WaitCode.PermissionDenied),
     ];
 
-    /// <summary>Sends a call in its legacy fields; null if 0.10.0 does not have the call.</summary>
-    public static Task<RpcResult<IMessage>>? TrySend(RpcClient client, RpcCall call, IMessage request, long metadataOffset) =>
-        WriteRequest(call.Id, request, metadataOffset) switch
+    /// <summary>Sends the Kafka request that <see cref="WriteRequest"/> has returned for a call.</summary>
+    public static Task<RpcResult<IMessage>> SendAsync(RpcClient client, RpcCall call, IRequest request) =>
+        request switch
         {
             ReadShareGroupStateSummaryRequest carrier => client.SendAsync(carrier, 1, call.Timeout, reply => ReadResponse(call.Id, reply)),
             DescribeClusterRequest carrier => client.SendAsync(carrier, 0, call.Timeout, reply => ReadResponse(call.Id, reply)),
             DescribeProducersRequest carrier => client.SendAsync(carrier, 0, call.Timeout, ReadResponse),
             AllocateProducerIdsRequest carrier => client.SendAsync(carrier, 0, call.Timeout, ReadResponse),
-            _ => null,
+            _ => throw new ArgumentException("The request has no legacy fields.", nameof(request)),
         };
 
     /// <summary>Returns the call in the legacy fields of a request; null without one.</summary>
@@ -91,7 +91,8 @@ internal static class LegacyFields
         return new(Array.Find(WaitPhrases, known => clause.StartsWith(known.Phrase, StringComparison.Ordinal)).Code, text, topic);
     }
 
-    private static IRequest? WriteRequest(RpcId id, IMessage request, long metadataOffset) =>
+    /// <summary>Encodes a call in its legacy fields; null if 0.10.0 does not have the call.</summary>
+    public static IRequest? WriteRequest(RpcId id, IMessage request, long metadataOffset) =>
         request switch
         {
             AmqpFrameRequest amqp => new ReadShareGroupStateSummaryRequest { AmqpFrame = amqp.Frame },

@@ -20,9 +20,9 @@ public abstract class RpcClient(bool isFinalized, long metadataOffset = 0)
         where TResponse : class, IMessage<TResponse>
     {
         // The envelope would add several copies of each AMQP message.
-        if ((!isFinalized || call.Id == RpcId.SendAmqpFrame) && LegacyFields.TrySend(this, call, request, metadataOffset) is { } legacy)
+        if ((!isFinalized || call.Id == RpcId.SendAmqpFrame) && LegacyFields.WriteRequest(call.Id, request, metadataOffset) is { } legacy)
         {
-            var (response, error) = await legacy;
+            var (response, error) = await LegacyFields.SendAsync(this, call, legacy);
             return new((TResponse?)response, error);
         }
 
@@ -38,7 +38,7 @@ public abstract class RpcClient(bool isFinalized, long metadataOffset = 0)
     }
 
     /// <summary>Sends the Kafka request that carries a call, and runs <paramref name="read"/> while the response buffer is valid.</summary>
-    protected internal abstract Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+    public abstract Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> carrier,
         short version,
         TimeSpan timeout,

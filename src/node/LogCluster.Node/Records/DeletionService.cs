@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Replication.InSync;
 

@@ -165,7 +165,7 @@ public sealed class BrokerConnection : IDisposable
 
     private sealed class ToolRpc(BrokerConnection connection, bool isFinalized) : RpcClient(isFinalized)
     {
-        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+        public override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,
             short version,
             TimeSpan timeout,
