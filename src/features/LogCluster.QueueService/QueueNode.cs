@@ -50,7 +50,7 @@ public sealed class QueueNode : ILinkReceiver
         _links = new(node, router, this);
         _provisioner = new(node, _links, router);
         var topology = new TopologyCache(node, _links, OnQueueDeleted, OnOptionsChanged);
-        _topologyLeader = new(node, _provisioner, topology);
+        _topologyLeader = new(node, _provisioner);
         _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
         _frontend = new(node, topology, _links, new(topology, _links, node));
         _leaders = new(topology, _provisioner, _frontend.Writers, _links, node);

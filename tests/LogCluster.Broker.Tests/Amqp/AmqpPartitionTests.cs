@@ -4,6 +4,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
+using LogCluster.Simulation.Net;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
@@ -95,6 +96,32 @@ public sealed class AmqpPartitionTests
         });
 
         int Leader() => cluster.Image.Topics[InternalTopic.AmqpTopology.Name].Partitions[0].Leader.Value;
+    }
+
+    /// <summary>A connection reset gets a broker fenced within a second, while it still holds or grants leases.</summary>
+    [Theory]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void A_node_behind_a_rejecting_firewall_does_not_route_with_stale_bindings(int node)
+    {
+        using var cluster = WithDedicatedController();
+        var name = ClusterNodes.NameOf(node);
+        cluster.RunAmqp(Brokers.First(id => id != node), async majority =>
+        {
+            await majority.DeclareAsync("jobs");
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            cluster.World.Links.Firewall = (from, to) =>
+                from != "client" && (from == name) != (to.Host == name) ? FirewallAction.Reject : FirewallAction.Accept;
+            cluster.Machine(node).SimulatedNetwork.BreakAll();
+            var isolated = await cluster.OpenAmqpAsync(node);
+
+            await majority.BindAsync("jobs", "amq.fanout");
+            var confirm = isolated.PublishAsync("amq.fanout", "", "order");
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+
+            Assert.False(confirm.IsCompleted);
+        });
     }
 
     [Fact]

@@ -42,7 +42,6 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     private long _leaseStartMs = long.MinValue;
     private long _fencedMs = long.MinValue;
     private long _lastHeardMs = long.MaxValue;
-    private volatile bool _wasLeaderInDoubt;
 
     /// <summary>Whether this node holds a lease, which guarantees that the cache has every change confirmed to a client.</summary>
     public bool HasLease
@@ -57,9 +56,6 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
 
     /// <summary>When the last lease began, on the monotonic clock; <see cref="long.MinValue"/> if there was none.</summary>
     public long LeaseStartMs => Volatile.Read(ref _leaseStartMs);
-
-    /// <summary>True if the leader had no contact with the controller when it last responded.</summary>
-    public bool WasLeaderInDoubt => _wasLeaderInDoubt;
 
     /// <summary>An outage message if no leader has responded for longer than a failover takes; otherwise null.</summary>
     public string? Outage =>
@@ -209,7 +205,6 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             }
 
             Volatile.Write(ref _lastHeardMs, node.MonotonicMs);
-            _wasLeaderInDoubt = response.IsLeaderInDoubt;
             if (response.HasDiverged)
                 break;
             Volatile.Write(ref _seenOffset, response.NextOffset);

@@ -28,7 +28,6 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 
     private readonly AmqpContext _node;
     private readonly QueueProvisioner _provisioner;
-    private readonly TopologyCache _cache;
     private readonly CoordinatorShards<TopologyMachine> _shards;
 
     /// <summary>The running provisioning tasks by queue id. A task's result is non-null if creation was rejected.</summary>
@@ -36,12 +35,11 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 
     private volatile TopologyLeases? _leases;
 
-    public TopologyLeader(AmqpContext node, QueueProvisioner provisioner, TopologyCache cache)
+    public TopologyLeader(AmqpContext node, QueueProvisioner provisioner)
         : base(InternalTopic.AmqpTopology, node.Self, node.Replication, node.Runtime)
     {
         _node = node;
         _provisioner = provisioner;
-        _cache = cache;
         _shards = new(this, log => new(log, new TopologyMachine(node), node.Time) { FailureReport = reason => OnFailure(0, reason) });
     }
 
@@ -57,7 +55,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     {
         if (partition != 0 || _node.Partitions.Find(TopicName, 0) is not { } led)
             return;
-        _leases = new(led, _node, _cache.WasLeaderInDoubt);
+        _leases = new(led, _node);
         _shards.Lead(partition, log);
     }
 

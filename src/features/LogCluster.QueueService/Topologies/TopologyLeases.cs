@@ -9,16 +9,17 @@ namespace LogCluster.QueueService.Topologies;
 /// <summary>
 /// Serves the topology to all nodes, for one leadership. A client may bind on one node and publish on another at once. So a node routes
 /// only under a lease, which it gets with all committed records, and a change is confirmed when each node has applied it or has lost its
-/// lease (Gray and Cheriton, "Leases"). A new leader assumes that its predecessor has just given every broker one. Thread-safe.
+/// lease (Gray and Cheriton, "Leases"). Thread-safe.
+/// <para>
+/// Fencing does not revoke a lease: after a connection reset, the controller fences a broker seconds before the broker can notice. A new
+/// leader therefore assumes that its predecessor grants leases to every broker until it must have noticed.
+/// </para>
 /// </summary>
-/// <param name="wasPredecessorInDoubt">The previous leader has granted leases without contact with the controller.</param>
-internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool wasPredecessorInDoubt)
+internal sealed class TopologyLeases(Partition partition, AmqpContext node)
 {
     public const int LeaseMs = 4_000;
 
-    /// <summary>
-    /// The lease duration of a node that is or may be fenced. It is short, so that a dead node delays changes only briefly.
-    /// </summary>
+    /// <summary>The lease duration of a node that knows that it is fenced, or has lost contact with the controller.</summary>
     public const int FencedLeaseMs = 1_000;
 
     private static readonly TimeSpan FetchWaitMax = TimeSpan.FromMilliseconds(FencedLeaseMs / 4);
@@ -35,12 +36,14 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
     /// </summary>
     private readonly long _inheritedEnd = partition.Log.LogEndOffset;
 
-    private readonly long _overlapEndMs = node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt);
+    private readonly long _overlapEndMs = node.MonotonicMs + OverlapMs(node);
     private readonly Lock _lock = new();
     private readonly AsyncSignal _fetches = new(node.Time);
-    private readonly Dictionary<NodeId, (long Offset, long AskedMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
+
+    /// <summary>Each broker's applied offset, the time of its last fetch, and the latest time at which its lease expires.</summary>
+    private readonly Dictionary<NodeId, (long Offset, long AskedMs, long EndMs)> _holders = node.Image.Brokers.Keys.ToDictionary(
         id => id,
-        _ => (0L, node.MonotonicMs + OverlapMs(node, wasPredecessorInDoubt))
+        id => (0L, node.MonotonicMs, node.MonotonicMs + OverlapMs(node) + (node.IsLive(id) ? LeaseMs : FencedLeaseMs))
     );
 
     public long CommittedOffset => partition.HighWatermark.Current;
@@ -53,14 +56,13 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
         partition.IsLeader && partition.Leadership.Epoch == _epoch && (!node.Gate.IsInDoubt || partition.HasLeaderLease);
 
     /// <summary>
-    /// Returns how long the predecessor may still grant leases. If it has lost only the controller, its followers have renewed its leader
-    /// lease until now. If it was isolated, that lease has expired, unless the broker session is shorter.
+    /// Returns how long a broker that was just fenced may still act as leader: until its leader lease and its fencing gate have expired.
     /// </summary>
-    private static long OverlapMs(AmqpContext node, bool wasInDoubt)
-    {
-        var silentMs = wasInDoubt ? 0 : node.Config.BrokerSessionTimeoutMs - (long)node.Config.BrokerHeartbeatInterval.TotalMilliseconds;
-        return Math.Max(0, Partition.LeaderLeaseMs - silentMs);
-    }
+    private static long OverlapMs(AmqpContext node) => Math.Max(Partition.LeaderLeaseMs, (long)node.Gate.SilenceMax.TotalMilliseconds);
+
+    /// <summary>Returns whether a broker was fenced at its own request, so that it knows about the fencing.</summary>
+    private bool HasShutDown(NodeId broker) =>
+        node.Image.Brokers.GetValueOrDefault(broker) is { IsFenced: true, IsInControlledShutdown: true };
 
     /// <summary>Serves a topology fetch and renews the caller's lease. Returns null if this node cannot grant it.</summary>
     public async Task<TopologyBatches?> FetchAsync(NodeId holder, TopologyFetch fetch)
@@ -71,7 +73,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
             return MayGrant ? new() { HasDiverged = true } : null;
         lock (_lock)
         {
-            _holders[holder] = (fetch.Offset, node.MonotonicMs);
+            _holders[holder] = (fetch.Offset, node.MonotonicMs, node.MonotonicMs + LeaseMs);
             _fetches.Set();
         }
 
@@ -91,7 +93,6 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
             response.NextOffset = slice is null ? committed : read.NextOffset;
         }
 
-        response.IsLeaderInDoubt = node.Gate.IsInDoubt;
         return MayGrant && node.IsLive(holder) ? response : null;
     }
 
@@ -106,7 +107,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node, bool
                 if (
                     _holders.All(holder =>
                         holder.Value.Offset >= offset
-                        || node.MonotonicMs - holder.Value.AskedMs >= (node.IsLive(holder.Key) ? LeaseMs : FencedLeaseMs)
+                        || node.MonotonicMs >= (HasShutDown(holder.Key) ? holder.Value.AskedMs + FencedLeaseMs : holder.Value.EndMs)
                     )
                 )
                     return;

@@ -15,6 +15,9 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     private long _confirmedAt = time.GetTimestamp();
     private volatile bool _isControllerGone;
 
+    /// <summary>How long after sending its last answered heartbeat this broker is in doubt.</summary>
+    public TimeSpan SilenceMax => silenceMax;
+
     /// <summary>True when the controller may have made decisions about this broker that have not arrived here.</summary>
     public bool IsInDoubt => _isControllerGone || time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) > silenceMax;
 
