@@ -57,7 +57,7 @@ internal static class StockClient
             }
         }
 
-        producer.Flush(Wait.LongPatience);
+        producer.Flush(Wait.LongTimeout);
         if (failed > 0)
             throw new InvalidOperationException($"{failed} of {count} records were not acknowledged");
     }
@@ -85,7 +85,7 @@ internal static class StockClient
         consumer.Assign(new TopicPartitionOffset(topic, 0, 0));
         for (var i = 0L; i < count; i++)
         {
-            if (consumer.Consume(Wait.LongPatience) is null)
+            if (consumer.Consume(Wait.LongTimeout) is null)
                 throw new InvalidOperationException($"only {i} of {count} records arrived");
         }
     }

@@ -14,9 +14,9 @@ public sealed partial class HarnessTests
     [Fact]
     public void No_assertion_follows_a_pause() => Assert.Empty(Find(PauseThenAssertion(), Tests));
 
-    /// <summary>A limit that a test checks is no patience, and has a name that says what it limits.</summary>
+    /// <summary>A limit that a test checks is not a wait timeout, and has a name that says what it limits.</summary>
     [Fact]
-    public void Only_the_harness_says_how_long_to_wait() => Assert.Empty(Find(OwnPatience(), [.. Tests, "bench"]));
+    public void Only_the_harness_says_how_long_to_wait() => Assert.Empty(Find(OwnTimeout(), [.. Tests, "bench"]));
 
     [Fact]
     public void Only_the_harness_watches_processes_and_finds_ports() => Assert.Empty(Find(OwnLauncher(), [.. Tests, "bench"]));
@@ -37,8 +37,8 @@ public sealed partial class HarnessTests
     [GeneratedRegex(@"RealTime\.Pass.*;(\s|//.*)*(await )?Assert\.", RegexOptions.ExplicitCapture)]
     private static partial Regex PauseThenAssertion();
 
-    [GeneratedRegex(@"(const \w+|static readonly TimeSpan) \w*Patience =", RegexOptions.ExplicitCapture)]
-    private static partial Regex OwnPatience();
+    [GeneratedRegex(@"(const \w+|static readonly TimeSpan) (\w*Patience|DefaultTimeout|LongTimeout) =", RegexOptions.ExplicitCapture)]
+    private static partial Regex OwnTimeout();
 
     [GeneratedRegex(@"BeginOutputReadLine|GetActiveTcpListeners|probe = new TcpListener")]
     private static partial Regex OwnLauncher();

@@ -34,7 +34,7 @@ public sealed partial record PageStep(string Line, string Shown)
     public bool Shows(string printed, bool masksNumbers)
     {
         var parts = Shown.Split(Gap).Select(part => Regex.Escape(Mask(part)));
-        return Regex.IsMatch(Mask(printed), $"^{string.Join(".*", parts)}$", RegexOptions.None, Wait.Patience);
+        return Regex.IsMatch(Mask(printed), $"^{string.Join(".*", parts)}$", RegexOptions.None, Wait.DefaultTimeout);
 
         string Mask(string text)
         {

@@ -10,10 +10,10 @@ namespace LogCluster.Harness;
 public static class Wait
 {
     /// <summary>Far more than a request, an election or a rebalance takes on a busy machine.</summary>
-    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
+    public static readonly TimeSpan DefaultTimeout = TimeSpan.FromMinutes(1);
 
     /// <summary>For the start of a process, and for all that needs a JVM or a timer of the node.</summary>
-    public static readonly TimeSpan LongPatience = TimeSpan.FromMinutes(5);
+    public static readonly TimeSpan LongTimeout = TimeSpan.FromMinutes(5);
 
     private const double PauseMinMs = 10;
     private const double PauseMaxMs = 500;
@@ -22,19 +22,19 @@ public static class Wait
     public static Task UntilAsync(
         Func<bool> isReached,
         Func<string>? state = null,
-        TimeSpan? patience = null,
+        TimeSpan? timeout = null,
         [CallerArgumentExpression(nameof(isReached))] string goal = ""
-    ) => UntilAsync(() => Task.FromResult(isReached()), state, patience, goal);
+    ) => UntilAsync(() => Task.FromResult(isReached()), state, timeout, goal);
 
     /// <param name="state">Describes how far things have come, for the message of the timeout.</param>
     public static async Task UntilAsync(
         Func<Task<bool>> isReached,
         Func<string>? state = null,
-        TimeSpan? patience = null,
+        TimeSpan? timeout = null,
         [CallerArgumentExpression(nameof(isReached))] string goal = ""
     )
     {
-        var limit = patience ?? Patience;
+        var limit = timeout ?? DefaultTimeout;
         if (!await IsReachedAsync(isReached, limit))
             throw new TimeoutException($"Waited {limit.TotalSeconds} s for {goal}\n{state?.Invoke()}".TrimEnd());
     }
@@ -43,12 +43,12 @@ public static class Wait
     public static async Task<T> ForAsync<T>(
         Func<Task<T>> look,
         Func<T, bool> isExpected,
-        TimeSpan? patience = null,
+        TimeSpan? timeout = null,
         [CallerArgumentExpression(nameof(isExpected))] string goal = ""
     )
     {
         T seen = default!;
-        await UntilAsync(IsExpectedAsync, () => $"The last value was {seen}", patience, goal);
+        await UntilAsync(IsExpectedAsync, () => $"The last value was {seen}", timeout, goal);
         return seen;
 
         async Task<bool> IsExpectedAsync()
@@ -62,12 +62,12 @@ public static class Wait
     public static Task RetryAsync(
         Func<Task> attempt,
         Func<Exception, bool> isTransient,
-        TimeSpan? patience = null,
+        TimeSpan? timeout = null,
         [CallerArgumentExpression(nameof(attempt))] string goal = ""
     )
     {
         var error = "";
-        return UntilAsync(SucceedsAsync, () => error, patience, goal);
+        return UntilAsync(SucceedsAsync, () => error, timeout, goal);
 
         async Task<bool> SucceedsAsync()
         {
@@ -85,12 +85,12 @@ public static class Wait
     }
 
     /// <summary>For a caller that judges the outcome itself: returns false instead of throwing.</summary>
-    public static async Task<bool> IsReachedAsync(Func<Task<bool>> isReached, TimeSpan patience)
+    public static async Task<bool> IsReachedAsync(Func<Task<bool>> isReached, TimeSpan timeout)
     {
         var clock = Stopwatch.StartNew();
         while (!await isReached())
         {
-            if (clock.Elapsed > patience)
+            if (clock.Elapsed > timeout)
                 return false;
             // A look may start a process, so a long wait looks less often.
             await Task.Delay(TimeSpan.FromMilliseconds(Math.Clamp(clock.Elapsed.TotalMilliseconds / 4, PauseMinMs, PauseMaxMs)));

@@ -49,7 +49,7 @@ public sealed class HealthCheckTests
         async Task<bool> RespondsAsync()
         {
             byte[] apiVersions = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0];
-            using var timeout = new CancellationTokenSource(Wait.Patience);
+            using var timeout = new CancellationTokenSource(Wait.DefaultTimeout);
             using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
             try
             {

@@ -13,7 +13,7 @@ public sealed class OutputQueueTests
         using var queue = Create(line => line != "refused\n");
         await queue.WriteLineAsync("refused");
         await queue.WriteLineAsync("taken");
-        Assert.Equal(1, await _lost.Task.WaitAsync(Wait.Patience));
+        Assert.Equal(1, await _lost.Task.WaitAsync(Wait.DefaultTimeout));
         Assert.Equal(["taken\n"], _written);
     }
 
@@ -21,11 +21,11 @@ public sealed class OutputQueueTests
     public async Task A_blocked_output_loses_lines_and_counts_them()
     {
         using var reader = new ManualResetEventSlim();
-        using var queue = Create(_ => reader.Wait(Wait.Patience));
+        using var queue = Create(_ => reader.Wait(Wait.DefaultTimeout));
         for (var i = 0; i < 2 * OutputQueue.LinesMax; i++)
             await queue.WriteLineAsync("line");
         reader.Set();
-        Assert.Equal(2 * OutputQueue.LinesMax, await _lost.Task.WaitAsync(Wait.Patience) + _written.Count);
+        Assert.Equal(2 * OutputQueue.LinesMax, await _lost.Task.WaitAsync(Wait.DefaultTimeout) + _written.Count);
     }
 
     private OutputQueue Create(Func<string, bool> takes) =>

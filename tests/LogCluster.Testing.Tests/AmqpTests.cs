@@ -13,8 +13,8 @@ public sealed class AmqpTests
         var factory = new ConnectionFactory
         {
             Uri = cluster.AmqpUri(),
-            ContinuationTimeout = Wait.Patience,
-            HandshakeContinuationTimeout = Wait.Patience,
+            ContinuationTimeout = Wait.DefaultTimeout,
+            HandshakeContinuationTimeout = Wait.DefaultTimeout,
         };
         await using var connection = await factory.CreateConnectionAsync();
         await using var channel = await connection.CreateChannelAsync(

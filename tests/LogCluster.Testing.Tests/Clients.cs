@@ -38,7 +38,7 @@ internal static class Clients
         [
             .. Enumerable
                 .Range(0, count)
-                .Select(_ => (consumer.Consume(Wait.Patience) ?? throw new TimeoutException("No record arrived.")).Message.Value),
+                .Select(_ => (consumer.Consume(Wait.DefaultTimeout) ?? throw new TimeoutException("No record arrived.")).Message.Value),
         ];
 
     /// <summary>Numbered values of 1 KB.</summary>

@@ -39,7 +39,7 @@ public sealed class ConsumerWaitTests
         using var idle = new ConsumerBuilder<Ignore, string>(new ConsumerConfig(kafka.ClientConfig()) { GroupId = "billing" }).Build();
         idle.Subscribe("t");
         using var admin = new DependentAdminClientBuilder(idle.Handle).Build();
-        await Wait.UntilAsync(() => admin.ListGroup("billing", Wait.Patience)?.State == "Stable");
+        await Wait.UntilAsync(() => admin.ListGroup("billing", Wait.DefaultTimeout)?.State == "Stable");
 
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(2));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => kafka.WaitForConsumersAsync("billing", "t", 1, limit.Token));

@@ -26,7 +26,7 @@ public sealed class ContainerTests
         );
         await producer.SendAsync("t", "a");
         using var admin = new DependentAdminClientBuilder(producer.Handle).Build();
-        Assert.Equal(Host, Assert.Single(admin.GetMetadata(Wait.Patience).Brokers).Host);
+        Assert.Equal(Host, Assert.Single(admin.GetMetadata(Wait.DefaultTimeout).Brokers).Host);
         using var consumer = kafka.Consumer("t");
         Assert.Equal(["a"], consumer.Take(1));
     }
@@ -38,8 +38,8 @@ public sealed class ContainerTests
         var factory = new ConnectionFactory
         {
             Uri = kafka.AmqpUriForContainers(),
-            ContinuationTimeout = Wait.Patience,
-            HandshakeContinuationTimeout = Wait.Patience,
+            ContinuationTimeout = Wait.DefaultTimeout,
+            HandshakeContinuationTimeout = Wait.DefaultTimeout,
         };
         Assert.Equal(Host, factory.HostName);
         await using var connection = await factory.CreateConnectionAsync();

@@ -78,7 +78,7 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         await Wait.UntilAsync(() => StartOf("short") == 2);
         Assert.Equal(0, StartOf("kept"));
 
-        long StartOf(string topic) => consumer.QueryWatermarkOffsets(new(topic, 0), Wait.Patience).Low;
+        long StartOf(string topic) => consumer.QueryWatermarkOffsets(new(topic, 0), Wait.DefaultTimeout).Low;
     }
 
     [Fact]
@@ -86,7 +86,7 @@ public sealed class TestClusterTests(ITestOutputHelper output)
     {
         await using var kafka = await TestCluster.StartAsync();
         using var producer = kafka.Producer(config => config.TransactionalId = "writer");
-        producer.InitTransactions(Wait.Patience);
+        producer.InitTransactions(Wait.DefaultTimeout);
         producer.BeginTransaction();
         await producer.SendAsync("t", "a", "b");
         producer.CommitTransaction();
@@ -95,12 +95,12 @@ public sealed class TestClusterTests(ITestOutputHelper output)
         producer.AbortTransaction();
         var caughtUp = kafka.WaitForGroupAsync("readers", "t");
         using var consumer = kafka.Consumer("t");
-        consumer.Commit(consumer.Consume(Wait.Patience));
+        consumer.Commit(consumer.Consume(Wait.DefaultTimeout));
         // A second wait gives up meanwhile.
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(1));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => kafka.WaitForGroupAsync("readers", "t", limit.Token));
         Assert.False(caughtUp.IsCompleted);
-        consumer.Commit(consumer.Consume(Wait.Patience));
+        consumer.Commit(consumer.Consume(Wait.DefaultTimeout));
         await caughtUp;
     }
 
@@ -156,7 +156,7 @@ public sealed class TestClusterTests(ITestOutputHelper output)
     {
         await using var kafka = await TestCluster.StartAsync();
         using var producer = kafka.Producer(config => (config.TransactionalId, config.TransactionTimeoutMs) = ("writer", 600_000));
-        producer.InitTransactions(Wait.Patience);
+        producer.InitTransactions(Wait.DefaultTimeout);
         producer.BeginTransaction();
         await producer.SendAsync("t", "aborted");
         using var other = kafka.Producer();

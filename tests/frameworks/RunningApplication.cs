@@ -21,7 +21,7 @@ internal sealed class RunningApplication(Framework framework, string mode, int p
         foreach (var side in new[] { "worker", "client" })
         {
             _processes.Add(new([.. framework.Command, side, mode, $"amqp://guest:guest@127.0.0.1:{port}"], _lines.Enqueue));
-            await Wait.UntilAsync(() => _lines.Contains($"{side} ready") || _processes[^1].HasEnded, Log, Wait.LongPatience);
+            await Wait.UntilAsync(() => _lines.Contains($"{side} ready") || _processes[^1].HasEnded, Log, Wait.LongTimeout);
             if (!_lines.Contains($"{side} ready"))
                 throw new InvalidOperationException($"The {side} did not start:\n{Log()}");
         }

@@ -192,7 +192,7 @@ internal static class ClusterSuite
     internal static int LeaderOf(MeasuredCluster cluster, string topic)
     {
         using var admin = cluster.Admin();
-        return admin.GetMetadata(topic, Wait.LongPatience).Topics[0].Partitions[0].Leader;
+        return admin.GetMetadata(topic, Wait.LongTimeout).Topics[0].Partitions[0].Leader;
     }
 
     private static void UntilInSync(MeasuredCluster cluster, string topic)
@@ -201,7 +201,7 @@ internal static class ClusterSuite
         var clock = Stopwatch.StartNew();
         while (!IsInSync(admin, topic))
         {
-            if (clock.Elapsed > Wait.LongPatience)
+            if (clock.Elapsed > Wait.LongTimeout)
                 throw new InvalidOperationException($"some replicas of {topic} did not get in sync");
             Thread.Sleep(PollInterval);
         }
@@ -211,7 +211,7 @@ internal static class ClusterSuite
     {
         try
         {
-            var partitions = admin.GetMetadata(topic, Wait.LongPatience).Topics[0].Partitions;
+            var partitions = admin.GetMetadata(topic, Wait.LongTimeout).Topics[0].Partitions;
             return partitions.Count > 0 && partitions.TrueForAll(partition => partition.InSyncReplicas.Length == Nodes);
         }
         catch (KafkaException)

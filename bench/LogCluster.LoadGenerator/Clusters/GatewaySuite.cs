@@ -89,7 +89,7 @@ internal static class GatewaySuite
         var clock = Stopwatch.StartNew();
         for (var i = Partitions; i < Records; i++)
             producer.Produce(partitions[i % Partitions], message);
-        producer.Flush(Wait.LongPatience);
+        producer.Flush(Wait.LongTimeout);
         var produced = Megabytes / clock.Elapsed.TotalSeconds;
 
         consumer.Assign(partitions.Select(partition => new TopicPartitionOffset(partition, 0)));
@@ -109,9 +109,9 @@ internal static class GatewaySuite
             latencies.Add(clock.Elapsed);
         }
 
-        pinger.Flush(Wait.Patience);
+        pinger.Flush(Wait.DefaultTimeout);
         return [produced, consumed, latencies.At(0.5), latencies.At(0.99)];
 
-        void Receive() => _ = consumer.Consume(Wait.Patience) ?? throw new TimeoutException("a record did not arrive");
+        void Receive() => _ = consumer.Consume(Wait.DefaultTimeout) ?? throw new TimeoutException("a record did not arrive");
     }
 }

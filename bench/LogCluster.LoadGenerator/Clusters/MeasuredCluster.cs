@@ -52,7 +52,7 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
                 return;
             }
             catch (CreateTopicsException e)
-                when (clock.Elapsed < Wait.LongPatience && e.Results[0].Error.Code == ErrorCode.InvalidReplicationFactor)
+                when (clock.Elapsed < Wait.LongTimeout && e.Results[0].Error.Code == ErrorCode.InvalidReplicationFactor)
             {
                 await Task.Delay(RetryDelay);
             }
@@ -79,7 +79,7 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
                 await admin.ListOffsetsAsync(ends);
                 return;
             }
-            catch (KafkaException) when (clock.Elapsed < Wait.LongPatience)
+            catch (KafkaException) when (clock.Elapsed < Wait.LongTimeout)
             {
                 // A partition is not known yet, or has no log.
             }

@@ -109,7 +109,7 @@ internal sealed partial class SteadyProducer
     {
         _isStopping = true;
         _thread.Join();
-        _producer.Flush(Wait.LongPatience);
+        _producer.Flush(Wait.LongTimeout);
         _producer.Dispose();
     }
 

@@ -96,7 +96,7 @@ internal static class ControllerSuite
         var clock = Stopwatch.StartNew();
         for (var i = 0; !await TryWriteAsync(cluster, asked[i % asked.Length]); i++)
         {
-            if (clock.Elapsed > Wait.Patience)
+            if (clock.Elapsed > Wait.DefaultTimeout)
                 throw new InvalidOperationException("no node created a topic within a minute");
             await Task.Delay(RetryDelay);
         }

@@ -60,7 +60,7 @@ internal static class RebalanceSuite
     private static async Task UntilIdleAsync(Broker broker)
     {
         const double IdleCpuSeconds = 0.1;
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Wait.LongPatience; )
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < Wait.LongTimeout; )
         {
             var before = broker.Figures.CpuSeconds;
             await Task.Delay(TimeSpan.FromSeconds(2));
@@ -80,7 +80,7 @@ internal static class RebalanceSuite
         var running = members.ConvertAll(member => Task.Run(() => member.RunAsync(stop.Token)));
         while (!IsStable(members, partitions) && !running.Exists(task => task.IsFaulted))
         {
-            if (clock.Elapsed > Wait.LongPatience)
+            if (clock.Elapsed > Wait.LongTimeout)
                 throw new TimeoutException($"The group did not become stable on {broker.Name}.");
             await Task.WhenAll(
                 beats.TimeAsync(probe.HeartbeatAsync),

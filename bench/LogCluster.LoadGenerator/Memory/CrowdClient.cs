@@ -20,7 +20,9 @@ internal sealed class CrowdClient(BrokerClient client) : IDisposable
         {
             try
             {
-                return new(await BrokerClient.ConnectAsync(Network, new("127.0.0.1", port), "crowd", TimeProvider.System, Wait.Patience));
+                return new(
+                    await BrokerClient.ConnectAsync(Network, new("127.0.0.1", port), "crowd", TimeProvider.System, Wait.DefaultTimeout)
+                );
             }
             catch (IOException) when (attempt < 600)
             {
@@ -34,7 +36,7 @@ internal sealed class CrowdClient(BrokerClient client) : IDisposable
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : IMessage<TResponse>
     {
-        using var response = await client.SendAsync(request, version, Wait.LongPatience);
+        using var response = await client.SendAsync(request, version, Wait.LongTimeout);
         return response.Body;
     }
 

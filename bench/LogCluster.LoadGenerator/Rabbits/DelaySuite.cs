@@ -107,10 +107,10 @@ internal static class DelaySuite
 
         static async Task ExpireAsync(IChannel channel)
         {
-            using var patience = new CancellationTokenSource(Wait.LongPatience);
-            await channel.BasicGetAsync(Expiring, autoAck: true, patience.Token);
-            while (await channel.MessageCountAsync(Expiring, patience.Token) > 0)
-                await Task.Delay(PollMs, patience.Token);
+            using var timeout = new CancellationTokenSource(Wait.LongTimeout);
+            await channel.BasicGetAsync(Expiring, autoAck: true, timeout.Token);
+            while (await channel.MessageCountAsync(Expiring, timeout.Token) > 0)
+                await Task.Delay(PollMs, timeout.Token);
         }
     }
 

@@ -59,7 +59,7 @@ internal static class SchemaSuite
             producer.Produce("_schemas", new() { Key = key, Value = value.ToJsonString() });
         }
 
-        producer.Flush(Wait.LongPatience);
+        producer.Flush(Wait.LongTimeout);
     }
 
     private static async Task<TimeSpan> LookUpAsync(HttpClient http, int id)
@@ -86,7 +86,7 @@ internal static class SchemaSuite
         );
         for (var i = 0; i < RecordCount; i++)
             producer.Produce(topic, message);
-        producer.Flush(Wait.LongPatience);
+        producer.Flush(Wait.LongTimeout);
         var cost = (clock.Elapsed, node.Figures.CpuSeconds - cpuBefore);
         return Harness.Clients.StockClient.EndOffset(node.Bootstrap, topic) == before + RecordCount
             ? cost

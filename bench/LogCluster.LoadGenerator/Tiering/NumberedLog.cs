@@ -40,7 +40,7 @@ internal sealed class NumberedLog(string bootstrap, long sizeBytes)
                 Thread.Sleep(1);
         }
 
-        producer.Flush(Wait.LongPatience);
+        producer.Flush(Wait.LongTimeout);
         if (AcknowledgedCount != Count)
             throw new InvalidOperationException($"only {AcknowledgedCount} of {Count} records were acknowledged");
     }
@@ -77,9 +77,7 @@ internal sealed class NumberedLog(string bootstrap, long sizeBytes)
         consumer.Assign(new TopicPartitionOffset(Topic, 0, from));
         for (var offset = from; offset < from + count; offset++)
         {
-            var value = (consumer.Consume(Wait.LongPatience) ?? throw new TimeoutException($"record {offset} did not arrive"))
-                .Message
-                .Value;
+            var value = (consumer.Consume(Wait.LongTimeout) ?? throw new TimeoutException($"record {offset} did not arrive")).Message.Value;
             var expected = _payload[offset % _payload.Length].AsSpan(sizeof(long));
             if (BinaryPrimitives.ReadInt64LittleEndian(value) != offset || !value.AsSpan(sizeof(long)).SequenceEqual(expected))
                 throw new InvalidDataException($"record {offset} is not the one that was written");

@@ -77,7 +77,7 @@ internal static class TieringSuite
         for (var kill = 1; kill <= KillCount; kill++)
         {
             var count = log.Count * kill / (KillCount + 1);
-            await Wait.UntilAsync(() => log.AcknowledgedCount >= count || writing.IsCompleted, patience: Wait.LongPatience);
+            await Wait.UntilAsync(() => log.AcknowledgedCount >= count || writing.IsCompleted, timeout: Wait.LongTimeout);
             node.Kill();
             node.Launch();
         }
@@ -90,7 +90,7 @@ internal static class TieringSuite
         var lastSealed = Path.GetFileNameWithoutExtension(
             Directory.GetFiles(directory, "*.log").Order(StringComparer.Ordinal).SkipLast(1).LastOrDefault()
         );
-        await Wait.ForAsync(minio.ListAsync, keys => lastSealed is null || keys.Exists(IsItsManifest), Wait.LongPatience);
+        await Wait.ForAsync(minio.ListAsync, keys => lastSealed is null || keys.Exists(IsItsManifest), Wait.LongTimeout);
 
         bool IsItsManifest(string key) =>
             key.Contains($"/{lastSealed}-", StringComparison.Ordinal) && key.EndsWith(".rsm-manifest", StringComparison.Ordinal);
@@ -153,7 +153,7 @@ internal static class TieringSuite
         await using var added = new LogClusterBroker(server, Port + 2) { Settings = SettingsOf(2, minio) };
         added.Start();
         using var admin = Harness.Clients.StockClient.Admin(node.Bootstrap);
-        await Wait.UntilAsync(() => admin.GetMetadata(Wait.Patience).Brokers.Count == 2);
+        await Wait.UntilAsync(() => admin.GetMetadata(Wait.DefaultTimeout).Brokers.Count == 2);
         var clock = Stopwatch.StartNew();
         await new Tool(
             Executables.Logctl,
@@ -167,8 +167,8 @@ internal static class TieringSuite
             "--execute"
         ).RunAsync();
         await Wait.UntilAsync(
-            () => admin.GetMetadata(NumberedLog.Topic, Wait.Patience).Topics[0].Partitions[0].InSyncReplicas.Length == 2,
-            patience: Wait.LongPatience
+            () => admin.GetMetadata(NumberedLog.Topic, Wait.DefaultTimeout).Topics[0].Partitions[0].InSyncReplicas.Length == 2,
+            timeout: Wait.LongTimeout
         );
         var megabytes = added.BytesOf($"{NumberedLog.Topic}-0") / 1e6;
         Console.WriteLine($"| a new replica in sync | 10 s | {clock.Elapsed.TotalSeconds:F1} s, for {megabytes:F0} MB |");

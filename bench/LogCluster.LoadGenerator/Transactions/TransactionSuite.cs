@@ -153,7 +153,7 @@ internal static class TransactionalLoad
             }
         ).Build();
         if (interval is not null)
-            producer.InitTransactions(Wait.Patience);
+            producer.InitTransactions(Wait.DefaultTimeout);
         var payload = Payload.Of(RecordBytes);
         var commits = new List<TimeSpan>();
         var sent = 0L;
@@ -169,7 +169,7 @@ internal static class TransactionalLoad
             producer.BeginTransaction();
             sent += Send(producer, topic, partitions, payload, interval.Value);
             var started = Stopwatch.GetTimestamp();
-            producer.CommitTransaction(Wait.Patience);
+            producer.CommitTransaction(Wait.DefaultTimeout);
             commits.Add(Stopwatch.GetElapsedTime(started));
         }
 
@@ -194,7 +194,7 @@ internal static class TransactionalLoad
             }
         }
 
-        producer.Flush(Wait.Patience);
+        producer.Flush(Wait.DefaultTimeout);
         return sent;
     }
 }

@@ -114,7 +114,7 @@ internal static class WorkloadRun
             || consumers.Sum(consumer => consumer.AssignedPartitions) != partitions
         )
         {
-            if (clock.Elapsed > Wait.Patience)
+            if (clock.Elapsed > Wait.DefaultTimeout)
                 throw new InvalidOperationException($"the consumers were not assigned all {partitions} partitions");
             await Task.Delay(20);
         }

@@ -44,7 +44,7 @@ internal sealed class Crowd(CrowdSize size, HistoryWriter history) : ITrialClien
     public async Task StopAsync()
     {
         _isStopping = true;
-        await Task.WhenAll(_clients).WaitAsync(Wait.LongPatience);
+        await Task.WhenAll(_clients).WaitAsync(Wait.LongTimeout);
         history.Add(new ClientsStopped(HistoryWriter.NowMs));
     }
 

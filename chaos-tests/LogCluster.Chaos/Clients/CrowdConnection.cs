@@ -29,7 +29,7 @@ internal sealed class CrowdConnection(int id, AmqpSocket socket, HistoryWriter h
     {
         await Wait.UntilAsync(
             async () => (await socket.DeclareAsync(queue.Name, CrowdQueue.Type)).Consumers == 0,
-            patience: Wait.LongPatience
+            timeout: Wait.LongTimeout
         );
         _consumed.Add(queue.Name, queue);
         socket.OnDelivery = Receive;

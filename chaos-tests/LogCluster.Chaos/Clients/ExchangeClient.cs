@@ -41,14 +41,14 @@ internal sealed class ExchangeClient : IAsyncDisposable
     }
 
     /// <summary>Reads the target up to a message that is due after all others.</summary>
-    public async Task StopAsync(TimeSpan patience)
+    public async Task StopAsync(TimeSpan timeout)
     {
         _isStopping = true;
         await _producing;
         await TrySendAsync(LastValue, QueueHeaders.DeliverAt, $"{NowMs + DelayMs}");
         using var consumer = StockClient.Consumer(_bootstrap, Target);
         var arrivals = new List<Arrival>();
-        while (arrivals is not [.., { Value: LastValue }] && consumer.Consume(patience)?.Message is { } message)
+        while (arrivals is not [.., { Value: LastValue }] && consumer.Consume(timeout)?.Message is { } message)
             arrivals.Add(new(Encoding.UTF8.GetString(message.Value), message.Timestamp.UnixTimestampMs));
         _history.Add(new ExchangeDrained([.. arrivals]));
     }

@@ -64,7 +64,7 @@ internal sealed class LimitClients(HistoryWriter history, RabbitConnections conn
 
     public async Task StartAsync()
     {
-        await connections.RepeatAsync(firstNode: 0, DeclareAsync).WaitAsync(Wait.LongPatience);
+        await connections.RepeatAsync(firstNode: 0, DeclareAsync).WaitAsync(Wait.LongTimeout);
         _consumers.Add(connections.RepeatAsync(firstNode: 1, WatchAsync));
         foreach (var (index, queue) in Queues.Index())
         {
@@ -79,15 +79,15 @@ internal sealed class LimitClients(HistoryWriter history, RabbitConnections conn
     public async Task StopAsync()
     {
         _isDraining = true;
-        await Task.WhenAll(_publishers).WaitAsync(Wait.LongPatience);
+        await Task.WhenAll(_publishers).WaitAsync(Wait.LongTimeout);
         await Wait.IsReachedAsync(
             () =>
                 Task.FromResult(!AmqpLimitRules.Replay(_events).Exists(queue => new FateRules(queue).HasOpenMessage(HistoryWriter.NowMs))),
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         _isOver = true;
-        await Ended.WaitAsync(Wait.LongPatience);
-        await connections.RepeatAsync(firstNode: 0, ReadArchiveAsync).WaitAsync(Wait.LongPatience);
+        await Ended.WaitAsync(Wait.LongTimeout);
+        await connections.RepeatAsync(firstNode: 0, ReadArchiveAsync).WaitAsync(Wait.LongTimeout);
     }
 
     private static async Task<bool> DeclareAsync(int connection, IChannel channel)
@@ -124,7 +124,7 @@ internal sealed class LimitClients(HistoryWriter history, RabbitConnections conn
                 };
                 try
                 {
-                    await SendAsync(channel, message).WaitAsync(Wait.Patience);
+                    await SendAsync(channel, message).WaitAsync(Wait.DefaultTimeout);
                     message = message with { ConfirmedMs = HistoryWriter.NowMs };
                 }
                 catch (PublishException)
@@ -198,7 +198,7 @@ internal sealed class LimitClients(HistoryWriter history, RabbitConnections conn
 
             // The client drops the deliveries that meet a close, but the queue counts their return.
             await channel.BasicCancelAsync(tag);
-            await inbox.Cancelled.WaitAsync(Wait.Patience);
+            await inbox.Cancelled.WaitAsync(Wait.DefaultTimeout);
         }
         finally
         {
@@ -238,7 +238,7 @@ internal sealed class LimitClients(HistoryWriter history, RabbitConnections conn
         // The dead letter of a publish without an answer may never reach the archive.
         var messages = AmqpLimitRules.Replay(_events).SelectMany(queue => queue.Messages);
         var watchedCount = messages.Count(message => message.Arrivals.Count > 0 && (message.ConfirmedMs ?? message.NackedMs) is not null);
-        await Wait.IsReachedAsync(async () => await channel.MessageCountAsync(Archive) >= watchedCount, Wait.Patience);
+        await Wait.IsReachedAsync(async () => await channel.MessageCountAsync(Archive) >= watchedCount, Wait.DefaultTimeout);
         var (count, inbox) = (await channel.MessageCountAsync(Archive), new Inbox(channel));
         await channel.BasicConsumeAsync(Archive, autoAck: false, inbox);
         await Wait.UntilAsync(() => inbox.Received.Count >= count, goal: "all messages of the archive");

@@ -29,11 +29,11 @@ internal sealed class QueueClients : IAsyncDisposable
             )
         );
 
-    public async Task StopAsync(HistoryWriter history, TimeSpan patience)
+    public async Task StopAsync(HistoryWriter history, TimeSpan timeout)
     {
         _isStopping = true;
         var values = await _producing;
-        var letters = await _queue.DrainAsync(_bootstrap, values, patience);
+        var letters = await _queue.DrainAsync(_bootstrap, values, timeout);
         foreach (var (record, isConfirmed) in _queue.Seen)
             history.Add(new Delivered(record, isConfirmed));
         history.Add(new QueueDrained([.. values], letters));

@@ -41,7 +41,7 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
 
         await Wait.IsReachedAsync(
             () => Task.FromResult(clients._isSettled.Where(one => one.Value).DistinctBy(one => one.Key.Queue).Count() == QueueCount),
-            Wait.LongPatience
+            Wait.LongTimeout
         );
         return clients;
     }
@@ -51,7 +51,7 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
         _isStopping = true;
         await _limits.StopAsync();
         await Wait.UntilAsync(() => _publishers.TrueForAll(task => task.IsCompleted), goal: "a confirm of each queue after the faults");
-        await Wait.IsReachedAsync(() => Task.FromResult(_isSettled.All(one => one.Value)), Wait.Patience);
+        await Wait.IsReachedAsync(() => Task.FromResult(_isSettled.All(one => one.Value)), Wait.DefaultTimeout);
         history.Add(new ClientsStopped(HistoryWriter.NowMs));
     }
 
@@ -74,7 +74,7 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
                 await Task.WhenAll(
                         numbers.Select(number => visit.Channel.BasicPublishAsync("", queue, BitConverter.GetBytes(number)).AsTask())
                     )
-                    .WaitAsync(Wait.Patience);
+                    .WaitAsync(Wait.DefaultTimeout);
                 history.Add(new AmqpConfirmed(queue, numbers[0], numbers.Count, HistoryWriter.NowMs - startMs));
                 numbers.ForEach(number => _isSettled.TryAdd((queue, number), false));
             }

@@ -30,7 +30,7 @@ internal sealed class RabbitConnections(HistoryWriter history)
                 HostName = Network.AddressOf((node % Cluster.Size) + 1),
                 Port = Node.AmqpPort,
                 AutomaticRecoveryEnabled = false,
-                ContinuationTimeout = Wait.LongPatience,
+                ContinuationTimeout = Wait.LongTimeout,
             };
             var isClosed = false;
             try

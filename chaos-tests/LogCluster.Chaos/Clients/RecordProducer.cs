@@ -75,7 +75,7 @@ internal sealed class RecordProducer : IAsyncDisposable
             await RealTime.PassAsync(_pace);
         }
 
-        producer.Flush(Wait.Patience);
+        producer.Flush(Wait.DefaultTimeout);
     }
 
     public static string NameOf(TopicPartition partition) => $"{partition.Topic}-{partition.Partition.Value}";

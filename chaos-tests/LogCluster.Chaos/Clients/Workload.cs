@@ -121,13 +121,13 @@ internal sealed class Workload : IAsyncDisposable
     /// <summary>
     /// Stops the producers, and the readers when they have read everything. Completes when every operation has its outcome.
     /// </summary>
-    /// <param name="patience">
+    /// <param name="timeout">
     /// How long the readers may take. It must exceed what the scenario allows, so that the checker notices those that stand still.
     /// </param>
-    public async Task StopAsync(TimeSpan patience)
+    public async Task StopAsync(TimeSpan timeout)
     {
         await DisposeAsync(_producers);
-        await Wait.IsReachedAsync(() => Task.FromResult(_history.IsAllRead), patience);
+        await Wait.IsReachedAsync(() => Task.FromResult(_history.IsAllRead), timeout);
         _history.Add(new ClientsStopped(HistoryWriter.NowMs));
         await DisposeAsync(_readers);
     }

@@ -128,7 +128,7 @@ internal sealed class Cluster : IAsyncDisposable
     {
         var broker = $"{_nodes[0].Address}:{Node.Port + 2}";
         // On a busy machine, a node that has just started may close a connection after the handshake. logctl takes that for a refusal.
-        await Wait.RetryAsync(ApplyUserAsync, e => e is InvalidOperationException, Wait.LongPatience);
+        await Wait.RetryAsync(ApplyUserAsync, e => e is InvalidOperationException, Wait.LongTimeout);
         StockClient.UseLogin(Bootstrap, files.UserLogin);
         var admin = PropertiesFile
             .Parse(await File.ReadAllLinesAsync(files.AdminProperties))
@@ -147,7 +147,7 @@ internal sealed class Cluster : IAsyncDisposable
     /// <summary>Waits until the cluster is complete before the first fault. A slow start breaks no promise, so it has much time.</summary>
     public async Task AwaitServiceAsync()
     {
-        if (!await BecomesInSyncAsync(Wait.LongPatience))
+        if (!await BecomesInSyncAsync(Wait.LongTimeout))
             throw new TimeoutException("the cluster did not become complete before the first fault");
     }
 
@@ -179,12 +179,12 @@ internal sealed class Cluster : IAsyncDisposable
 
     /// <summary>
     /// Completes when all nodes are there, vote, and have all replicas in sync; false if that takes longer than
-    /// <paramref name="patience"/>.
+    /// <paramref name="timeout"/>.
     /// </summary>
-    public async Task<bool> BecomesInSyncAsync(TimeSpan patience)
+    public async Task<bool> BecomesInSyncAsync(TimeSpan timeout)
     {
         using var admin = StockClient.Admin(Bootstrap);
-        return await Wait.IsReachedAsync(() => IsInSyncAsync(admin), patience);
+        return await Wait.IsReachedAsync(() => IsInSyncAsync(admin), timeout);
     }
 
     private async Task<bool> IsInSyncAsync(IAdminClient admin)

@@ -133,7 +133,7 @@ internal sealed class Node : IAsyncDisposable
     private async Task EndAsync(int signal)
     {
         if (_process is { HasEnded: false } process)
-            await process.StopAsync(signal).WaitAsync(Wait.Patience);
+            await process.StopAsync(signal).WaitAsync(Wait.DefaultTimeout);
     }
 
     public async ValueTask DisposeAsync()

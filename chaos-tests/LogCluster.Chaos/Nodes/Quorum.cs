@@ -20,8 +20,14 @@ internal static class Quorum
         where TResponse : IMessage<TResponse>
     {
         var address = new PeerAddress(cluster.Nodes[0].Address, Node.Port);
-        using var client = await BrokerClient.ConnectAsync(cluster.Dialer, address, "administrator", TimeProvider.System, Wait.Patience);
-        using var response = await client.SendAsync(request, version, Wait.Patience);
+        using var client = await BrokerClient.ConnectAsync(
+            cluster.Dialer,
+            address,
+            "administrator",
+            TimeProvider.System,
+            Wait.DefaultTimeout
+        );
+        using var response = await client.SendAsync(request, version, Wait.DefaultTimeout);
         return response.Body;
     }
 

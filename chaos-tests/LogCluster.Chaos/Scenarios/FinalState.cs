@@ -30,7 +30,7 @@ internal static class FinalState
         using var consumer = StockClient.Consumer(cluster.Bootstrap, Workload.Ordered, reportsEnds: true);
         var left = Workload.All.ToDictionary(
             partition => partition,
-            partition => consumer.QueryWatermarkOffsets(partition, Wait.Patience).High
+            partition => consumer.QueryWatermarkOffsets(partition, Wait.DefaultTimeout).High
         );
         // The last record of a transaction is a marker, which consumers do not get.
         foreach (var (partition, end) in left.Where(partition => partition.Key.Topic != Workload.Copied))
@@ -39,7 +39,7 @@ internal static class FinalState
             left.Remove(empty.Key);
         consumer.Assign(left.Keys.Select(partition => new TopicPartitionOffset(partition, Offset.Beginning)));
         // If no record comes, the checker notices that a log ends too early.
-        while (left.Count > 0 && consumer.Consume(Wait.Patience) is { } read)
+        while (left.Count > 0 && consumer.Consume(Wait.DefaultTimeout) is { } read)
         {
             if (read.IsPartitionEOF)
                 left.Remove(read.TopicPartition);

@@ -26,7 +26,7 @@ internal sealed class LoopDevices : Scenario
         ];
         await admin.IncrementalAlterConfigsAsync(
             admin
-                .GetMetadata(Wait.Patience)
+                .GetMetadata(Wait.DefaultTimeout)
                 .Topics.Where(topic => !topic.Topic.StartsWith('_'))
                 .ToDictionary(topic => new ConfigResource { Type = ResourceType.Topic, Name = topic.Topic }, _ => durable)
         );

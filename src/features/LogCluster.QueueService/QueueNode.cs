@@ -88,7 +88,7 @@ public sealed class QueueNode : ILinkReceiver
             _frontend.Connections.All.ForEach(open => open.PostFenced());
         }
 
-        if (_isRunning || image.FindTopic(InternalTopic.AmqpTopology.Name) is null)
+        if (_isRunning || image.FindTopic(SystemTopic.AmqpTopology.Name) is null)
             return;
         _isRunning = true;
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP topology", _frontend.Topology.RunAsync));

@@ -28,7 +28,7 @@ public sealed class RegistryService
     private const int LaneBytes = 64 << 20;
 
     /// <summary>The request timeout: longer than a failover, and shorter than client timeouts.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(500);
 
@@ -39,7 +39,7 @@ public sealed class RegistryService
 
     private readonly MemoryBudget _bodies = new("calls of the registry", 8L * RegistryCall.BodyBytesMax);
     private readonly RegistryContext _node;
-    private readonly SchemaCache _copy;
+    private readonly SchemaCache _cache;
     private readonly SchemaWriter _writer;
     private readonly ParsedSchemas _parsed;
     private readonly Counter<long>? _calls;
@@ -60,14 +60,14 @@ public sealed class RegistryService
                 .Range(0, (int)Math.Clamp(node.Runtime.Budgets.Schemas.LimitBytes / LaneBytes, 1, LanesMax))
                 .Select(_ => new AsyncLock()),
         ];
-        _copy = new(node);
-        _writer = new(node, _copy);
+        _cache = new(node);
+        _writer = new(node, _cache);
         _parsed = new(node.Runtime.Budgets.Schemas, node.Runtime.Time);
         _calls = meter?.CreateCounter<long>("logcluster.registry.calls", null, "Calls of the schema registry, by their HTTP status.");
         _calls?.Add(0, LabelOf(200));
         meter?.CreateObservableGauge(
             "logcluster.registry.schemas",
-            () => (long)(_copy.Published?.Ids.Count ?? 0),
+            () => (long)(_cache.Published?.Ids.Count ?? 0),
             null,
             "Schemas in this node's copy of the registry, as of its last call."
         );
@@ -82,7 +82,7 @@ public sealed class RegistryService
         return work();
     }
 
-    public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => new SchemaCheck(topic, demand, _copy.UseRecent(), _parsed);
+    public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => new SchemaCheck(topic, demand, _cache.UseRecent(), _parsed);
 
     /// <summary>Loads all schemas registered before this call. Returns false if the topic is currently unreadable.</summary>
     public async Task<bool> TryRefreshAsync() => await ReadNewestAsync() is not null;
@@ -100,7 +100,7 @@ public sealed class RegistryService
             return RegistryReply.Busy;
         try
         {
-            return isForwarded ? await CommitAsync(caller, call, decided: null) : await ServePatientlyAsync(caller, call);
+            return isForwarded ? await CommitAsync(caller, call, decided: null) : await ServeWithRetriesAsync(caller, call);
         }
         finally
         {
@@ -108,7 +108,7 @@ public sealed class RegistryService
         }
     }
 
-    private async Task<RegistryReply> ServePatientlyAsync(Caller caller, RegistryCall call)
+    private async Task<RegistryReply> ServeWithRetriesAsync(Caller caller, RegistryCall call)
     {
         await PayAsync(caller, call.Body.Length);
         var (startedAt, reply) = (_node.Runtime.Time.GetTimestamp(), default(RegistryReply?));
@@ -117,7 +117,7 @@ public sealed class RegistryService
             reply = await TryServeAsync(caller, call) ?? reply;
             // A second attempt to delete "latest" could delete another version.
             return (reply is { } result && (!IsUnconfirmed(result) || call.Method == "DELETE"))
-                || _node.Runtime.Time.GetElapsedTime(startedAt) > Patience;
+                || _node.Runtime.Time.GetElapsedTime(startedAt) > DefaultTimeout;
         });
         reply ??= RegistryReply.Failure(
             RegistryError.StoreFailed,
@@ -161,16 +161,16 @@ public sealed class RegistryService
         return bodyBytes == 0
             ? default
             : _node.Quotas.PayAsync(new(caller, ClientId: null, AuditName), QuotaKeys.Produce, bodyBytes, () =>
-                _node.Runtime.Time.GetElapsedTime(startedAt) > Patience
+                _node.Runtime.Time.GetElapsedTime(startedAt) > DefaultTimeout
             );
     }
 
     private static bool IsUnconfirmed(RegistryReply reply) => reply.Body.Span.SequenceEqual(Unconfirmed.Body.Span);
 
     private async Task<RegistryState?> ReadNewestAsync() =>
-        !_node.Failpoints.RefreshesBeforeReading && _copy.Published is { } cached ? cached
+        !_node.Failpoints.RefreshesBeforeReading && _cache.Published is { } cached ? cached
         : await _writer.IsTopicAbsentAsync() ? new StateBuilder().Build(nextOffset: 0)
-        : await _copy.RefreshAsync();
+        : await _cache.RefreshAsync();
 
     private CallContext Open(Caller caller, RegistryCall call, RegistryState state) =>
         new(call, new(_node.Authorizer, caller, AuditName), state, _parsed);
@@ -185,7 +185,7 @@ public sealed class RegistryService
     {
         // So consumers go on while the topic has no leader.
         if (
-            _copy.UseRecent() is { } recent
+            _cache.UseRecent() is { } recent
             && Open(caller, call, recent) is var quick
             && RegistryApi.IsLasting(quick)
             && await DecideAsync(caller, quick) is { Status: 200 } found
@@ -235,7 +235,7 @@ public sealed class RegistryService
             return Unconfirmed;
         if (reply.Status == 200 && context!.Records.Count > 0)
             _node.Authorizer.Audit.Changed(caller, AuditName, context.Change);
-        await _copy.RefreshAsync();
+        await _cache.RefreshAsync();
         return reply;
     }
 
@@ -244,7 +244,7 @@ public sealed class RegistryService
         var result = await _node.Calls.RpcTo(leader).CallAsync(RpcCalls.ForwardToRegistry, HttpCalls.Of(call, $"{caller}"));
         var reply = result.ToRegistryReply();
         if (reply.Status == 200)
-            await _copy.RefreshAsync();
+            await _cache.RefreshAsync();
         return reply.Status != 0
             ? reply
             : RegistryReply.Failure(

@@ -20,7 +20,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
     private static readonly byte[] KeyHeader = Encoding.UTF8.GetBytes(SchemaTag.KeyHeader);
     private static readonly byte[] ValueHeader = Encoding.UTF8.GetBytes(SchemaTag.ValueHeader);
 
-    private WorkBudget _effort = null!;
+    private WorkBudget _workBudget = null!;
     private (StoredSchema? Stored, Schema? Schema) _parsedOfKeys;
     private (StoredSchema? Stored, Schema? Schema) _parsedOfValues;
     private Dictionary<(SchemaTag, bool), StoredSchema>? _found;
@@ -31,7 +31,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
 
     public RecordError? Check(in RecordBatchView batch, (bool Keys, bool Values) startsAlike)
     {
-        _effort = new(WorkBudget.RequestSteps + Math.Min(WorkBudget.RequestSteps, StepsPerByte * batch.SizeBytes));
+        _workBudget = new(WorkBudget.RequestSteps + Math.Min(WorkBudget.RequestSteps, StepsPerByte * batch.SizeBytes));
         var isFirstEnough = IsFirstEnough(demand.Key, startsAlike.Keys) && IsFirstEnough(demand.Value, startsAlike.Values);
         using var records = new RecordReader(batch);
         for (var index = 0; records.MoveNext(); index++)
@@ -83,11 +83,11 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, RegistrySta
             // The shared cache does not keep a very large schema.
             ref var last = ref isKey ? ref _parsedOfKeys : ref _parsedOfValues;
             if (last.Stored != schema)
-                last = (schema, parsed.Of(schema, state!, _effort));
-            last.Schema!.Validate(payload, _effort);
+                last = (schema, parsed.Of(schema, state!, _workBudget));
+            last.Schema!.Validate(payload, _workBudget);
             return null;
         }
-        catch (TooCostlyException e)
+        catch (WorkLimitException e)
         {
             return $"cannot be checked against the schema {schema.Id}. {e.Message} A smaller batch may pass.";
         }

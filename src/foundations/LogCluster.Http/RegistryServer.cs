@@ -99,10 +99,10 @@ public sealed class RegistryServer(
             var isSmall = start.Length < SmallBodyBytes;
             reader.AdvanceTo(start.Start);
             using AsyncLock.Releaser? turn = isSmall ? null : await _largeBodies.GetOrAdd(caller.Principal, _ => new()).AcquireAsync();
-            using var patience = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-            patience.CancelAfter(BodyTimeMax);
+            using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            timeout.CancelAfter(BodyTimeMax);
             using var body = new MemoryStream();
-            await reader.CopyToAsync(body, patience.Token);
+            await reader.CopyToAsync(body, timeout.Token);
             return await serve(
                 caller,
                 new(

@@ -99,7 +99,7 @@ public sealed partial class ConnectionServer(
             if (!_places.HasSocket(_limits))
                 return null;
             _places.LentCount++;
-            return new LentPlace(this);
+            return new LentSlot(this);
         }
     }
 
@@ -319,7 +319,7 @@ public sealed partial class ConnectionServer(
         await Task.WhenAll(running);
     }
 
-    private sealed class LentPlace(ConnectionServer server) : IDisposable
+    private sealed class LentSlot(ConnectionServer server) : IDisposable
     {
         public void Dispose()
         {

@@ -14,7 +14,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
     private const int NamesMax = 4_096;
 
     /// <summary>A sound name server responds within this time. It is well below the grace periods of decision 0009.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromMilliseconds(50);
 
     /// <summary>How long a result serves without another look-up, so that retries do not flood the name server.</summary>
     private static readonly TimeSpan FreshTime = TimeSpan.FromMilliseconds(500);
@@ -70,7 +70,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
                 entry.LookUp = LookUpAsync(name, entry);
         }
 
-        using var deadline = new CancellationTokenSource(entry.Addresses.Count > 0 ? Patience : Timeout.InfiniteTimeSpan, time);
+        using var deadline = new CancellationTokenSource(entry.Addresses.Count > 0 ? DefaultTimeout : Timeout.InfiniteTimeSpan, time);
         using var end = cancellation.Register(deadline.Cancel);
         try
         {

@@ -78,20 +78,20 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
     /// <summary>Parses the schema and its references. Nothing is fetched. Throws <see cref="SchemaException"/>.</summary>
     /// <param name="find">Returns the target of a reference, or null.</param>
     /// <param name="isNew">Whether to parse strictly. A previously accepted schema may have errors that do not affect reading.</param>
-    public Schema Parse(Func<SchemaReference, SchemaSource?> find, WorkBudget effort, bool isNew)
+    public Schema Parse(Func<SchemaReference, SchemaSource?> find, WorkBudget workBudget, bool isNew)
     {
         List<(string Name, string Text)> imports = [];
         AddImports(imports, [], find);
         var length = Text.Length + imports.Sum(import => (long)import.Text.Length);
         if (length > LengthMax)
             throw new SchemaException($"With its references it has {length} characters, more than {LengthMax}.");
-        effort.Spend(length * StepsPerCharacter);
+        workBudget.Spend(length * StepsPerCharacter);
         return Schema.Guard<Schema>(() =>
             Format switch
             {
-                AvroFormat => new AvroSchema(Text, imports, effort, isNew),
-                ProtobufFormat => new ProtobufSchema(Text, imports, effort, isNew),
-                JsonFormat => new JsonSchema(Text, imports, effort, isNew),
+                AvroFormat => new AvroSchema(Text, imports, workBudget, isNew),
+                ProtobufFormat => new ProtobufSchema(Text, imports, workBudget, isNew),
+                JsonFormat => new JsonSchema(Text, imports, workBudget, isNew),
                 _ => throw new SchemaException($"The type {Excerpt.Of(Format)} is unknown. Use AVRO, PROTOBUF or JSON."),
             }
         );

@@ -6,7 +6,7 @@ namespace LogCluster.StateMachines;
 /// </summary>
 public class HostFailpoints
 {
-    public static readonly HostFailpoints Right = new();
+    public static readonly HostFailpoints None = new();
 
     /// <summary>The high watermark that a reply waits for: everything that the command read or wrote must be committed.</summary>
     public virtual long ReplyAfter(long dependsOnOffset) => dependsOnOffset;

@@ -87,7 +87,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// </summary>
     public int BaseSequence { get; init; } = -1;
 
-    public HostFailpoints Rules { get; init; } = HostFailpoints.Right;
+    public HostFailpoints Failpoints { get; init; } = HostFailpoints.None;
 
     /// <summary>
     /// Receives every unexpected failure. With a report the host contains failures: a command that throws fails alone, and after any
@@ -284,7 +284,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     private void Lead()
     {
         _snapshots?.Abandon();
-        if (Rules.MustApply(_applier.NextOffset, _log.LogEndOffset))
+        if (Failpoints.MustApply(_applier.NextOffset, _log.LogEndOffset))
         {
             var hasCaughtUp = _applier.CatchUp(_log.LogEndOffset);
             if (!hasCaughtUp)
@@ -461,7 +461,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         if (decision.Deferred is { } deferred)
             _replies.Defer(deferred);
         var endOffset = _baseOffset + _batch.RecordCount;
-        _decisions.Add((decision, Rules.ReplyAfter(_batch.RecordCount > from ? endOffset : decision.DependsOnOffset ?? endOffset)));
+        _decisions.Add((decision, Failpoints.ReplyAfter(_batch.RecordCount > from ? endOffset : decision.DependsOnOffset ?? endOffset)));
     }
 
     private void Begin(in TransactionPart part)
@@ -504,7 +504,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         _timers.CancelAll();
         _replies.FailAll(NotLeading());
         // Only the offset committed during its own leadership is safe: since then another leader may have written the log.
-        if (Rules.MustForget(_machine.HasDerivedState, _applier.NextOffset, _committedOffset))
+        if (Failpoints.MustForget(_machine.HasDerivedState, _applier.NextOffset, _committedOffset))
             _applier.Reset();
     }
 

@@ -258,7 +258,7 @@ internal sealed class BrokerService : IDisposable
             ShareStateTopic = _services.ShareStateTopic,
             Writes = _services.ProduceOver(writes),
             Metrics = _metrics is null ? null : new(_metrics.Meter),
-            Rules = _replicas.Amqp.Rules,
+            Failpoints = _replicas.Amqp.Failpoints,
         };
 
     /// <summary>The overrides may have names, and the metadata loader must not wait for a name server.</summary>

@@ -172,7 +172,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         using var log = OpenLog();
         var records = new QuorumRecords();
         var snapshots = SnapshotStore.Open(_disk, _directory, records);
-        var remains = QuorumRemains.Read(log, snapshots, _disk, records, runtime.WallClockMs);
+        var remains = SurvivingReplica.Read(log, snapshots, _disk, records, runtime.WallClockMs);
         var state = MetadataImageRecords
             .OfRestored(StoppedMetadata.Read(log, snapshots), Uuid.Random(runtime.Random))
             .Select(MetadataRecordCodec.Write);

@@ -115,11 +115,11 @@ public static class DirectoryFormatter
         var hasVotersInLog =
             settings.Quorum.StaticVoters.Count == 0
             && (!settings.Quorum.IsAlone || request.IsStandalone || request.InitialControllers is not null);
-        return FirstLevels.Of(request.ReleaseVersion, request.Features, kraftVersion: (short)(hasVotersInLog ? 1 : 0));
+        return InitialFeatureLevels.Of(request.ReleaseVersion, request.Features, kraftVersion: (short)(hasVotersInLog ? 1 : 0));
     }
 
     private static List<IMetadataRecord> UsersOf(FormatRequest request) =>
-        FirstUsers.Parse(string.Join(';', request.ScramUsers), "--add-scram");
+        InitialUsers.Parse(string.Join(';', request.ScramUsers), "--add-scram");
 
     private static VoterSet VotersOf(IDisk disk, string directory, QuorumRecords records)
     {

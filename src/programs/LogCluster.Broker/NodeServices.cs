@@ -41,11 +41,11 @@ internal sealed class NodeServices
         var creator = new TopicCreator(Controller, metadata, config, settings.MakesItsOwnCluster);
         Topics = new(creator, Controller, metadata, authorizer, config);
         var groupLog = runtime.Logging.Of(LogArea.Groups);
-        OffsetsTopic = new(InternalTopic.Offsets, metadata, creator, config, groupLog.LogOffsetsTopicMissing);
-        ShareStateTopic = new(InternalTopic.ShareState, metadata, creator, config, groupLog.LogShareTopicMissing);
-        AmqpTopic = new(InternalTopic.AmqpTopology, metadata, creator, config, groupLog.LogAmqpTopicMissing);
+        OffsetsTopic = new(SystemTopic.Offsets, metadata, creator, config, groupLog.LogOffsetsTopicMissing);
+        ShareStateTopic = new(SystemTopic.ShareState, metadata, creator, config, groupLog.LogShareTopicMissing);
+        AmqpTopic = new(SystemTopic.AmqpTopology, metadata, creator, config, groupLog.LogAmqpTopicMissing);
         var transactionLog = runtime.Logging.Of(LogArea.Transactions);
-        TransactionTopic = new(InternalTopic.Transactions, metadata, creator, config, transactionLog.LogTransactionTopicMissing);
+        TransactionTopic = new(SystemTopic.Transactions, metadata, creator, config, transactionLog.LogTransactionTopicMissing);
 
         Partitions = new(settings.Self, replicas.Partitions, metadata);
         Quotas = new(metadata, replicas.Live, authorizer, runtime.Time, metrics?.Quotas);

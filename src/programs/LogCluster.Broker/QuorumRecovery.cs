@@ -43,7 +43,7 @@ public static class QuorumRecovery
         );
         var records = new QuorumRecords();
         var snapshots = SnapshotStore.Open(disk, metadata, records);
-        var remains = QuorumRemains.Read(log, snapshots, disk, records, wallClockMs);
+        var remains = SurvivingReplica.Read(log, snapshots, disk, records, wallClockMs);
         if (remains.Voters.KRaftVersion == 0)
             throw new InvalidDataException(
                 $"The metadata log in {metadata} does not name the controllers, so no change of it is needed. Set "

@@ -11,7 +11,7 @@ namespace LogCluster.Broker;
 /// <summary>Registers the handlers of the internal calls for each kind of listener.</summary>
 internal static class RpcHandlers
 {
-    public static RpcTable ForBroker(NodeReplicas replicas, NodeServices services, ControllerPrograms controllers, StrandedClients stranded)
+    public static RpcTable ForBroker(NodeReplicas replicas, NodeServices services, ControllerSoftware controllers, StrandedClients stranded)
     {
         var table = new RpcTable(services.Authorizer);
         table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));

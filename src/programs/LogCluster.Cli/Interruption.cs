@@ -9,7 +9,7 @@ namespace LogCluster.Cli;
 internal sealed class Interruption : IDisposable
 {
     /// <summary>How long the command may take to end. A second signal ends it at once.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(2);
 
     private readonly CancellationTokenSource _cancellation = new();
     private readonly TaskCompletionSource _overdue = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -38,7 +38,7 @@ internal sealed class Interruption : IDisposable
     private async Task CancelAsync()
     {
         await _cancellation.CancelAsync();
-        await Task.Delay(Patience);
+        await Task.Delay(DefaultTimeout);
         _overdue.TrySetResult();
     }
 

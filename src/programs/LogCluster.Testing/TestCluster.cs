@@ -16,7 +16,7 @@ public sealed class TestCluster : IAsyncDisposable
     private readonly List<TestNode> _nodes = [];
     private readonly ClusterSetup _setup;
     private readonly ClusterWaits _waits;
-    private RegistryFront? _registry;
+    private RegistryProxy? _registry;
     private string? _registryUrl;
 
     private TestCluster(TestClusterOptions options) => (_setup, _waits) = (new(options), new(_nodes, options.Timeout));

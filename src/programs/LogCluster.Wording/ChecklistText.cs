@@ -7,100 +7,100 @@ namespace LogCluster.Wording;
 public static class ChecklistText
 {
     /// <summary>The name that users see and type, such as <c>min-isr</c>.</summary>
-    public static string NameOf(ChecklistPoint point) => JsonNamingPolicy.KebabCaseLower.ConvertName($"{point}");
+    public static string NameOf(ChecklistItem point) => JsonNamingPolicy.KebabCaseLower.ConvertName($"{point}");
 
     /// <summary>Says how the cluster stands on a point, and how to mend it. Without faults the remedy is null.</summary>
-    public static (string Details, string? Remedy) Of(ChecklistPoint point, IReadOnlyList<string> faults)
+    public static (string Details, string? Remedy) Of(ChecklistItem point, IReadOnlyList<string> faults)
     {
         var (passed, failed, remedy) = SentencesOf(point, Excerpt.OfNames(faults));
         return faults.Count == 0 ? (passed, null) : (failed, remedy);
     }
 
-    private static (string Passed, string Failed, string Remedy) SentencesOf(ChecklistPoint point, string named) =>
+    private static (string Passed, string Failed, string Remedy) SentencesOf(ChecklistItem point, string named) =>
         point switch
         {
-            ChecklistPoint.Health => ("the cluster is healthy", $"there are problems with: {named}", "See them with: logctl health"),
-            ChecklistPoint.Controllers => (
+            ChecklistItem.Health => ("the cluster is healthy", $"there are problems with: {named}", "See them with: logctl health"),
+            ChecklistItem.Controllers => (
                 "the quorum has at least 3 controllers",
                 $"the quorum needs 3 controllers, and has {named}",
                 "Start more controllers with controller.quorum.auto.join.enable=true."
             ),
-            ChecklistPoint.Brokers => (
+            ChecklistItem.Brokers => (
                 "at least 3 brokers are in service",
                 $"the cluster needs 3 brokers in service, and has {named}",
                 "Start those that are down. After adding brokers, run: logctl rebalance --execute"
             ),
-            ChecklistPoint.Addresses => (
+            ChecklistItem.Addresses => (
                 "no broker advertises a loopback address",
                 $"other machines cannot reach {named}",
                 "Put the name of the machine in listeners and advertised.listeners, and restart."
             ),
-            ChecklistPoint.Racks => (
+            ChecklistItem.Racks => (
                 "every broker has a rack, or there are too few to need one",
                 $"no rack is set on {named}",
                 "Set broker.rack to the zone of the machine, and restart."
             ),
-            ChecklistPoint.Defaults => (
+            ChecklistItem.Defaults => (
                 "new topics get at least 3 replicas",
                 $"new topics get too few copies: {named}",
                 "Set each replication factor to 3, restart, and run: logctl config alter broker --set min.insync.replicas=2"
             ),
-            ChecklistPoint.Replicas => (
+            ChecklistItem.Replicas => (
                 "every topic has at least 3 replicas",
                 $"fewer than 3 replicas: {named}",
                 "Name three brokers, and rebalance when they are in sync: logctl partitions move TOPIC --to 1,2,3 --execute"
             ),
-            ChecklistPoint.MinIsr => (
+            ChecklistItem.MinIsr => (
                 "acks=all writes 2 copies or more, also while a broker is down",
                 $"min.insync.replicas is 1, or leaves no replica to spare: {named}",
                 "With 3 replicas: logctl config alter topic/TOPIC --set min.insync.replicas=2"
             ),
-            ChecklistPoint.Elections => (
+            ChecklistItem.Elections => (
                 "only in-sync replicas become leaders",
                 $"an unclean election can lose records: {named}",
                 "For each: logctl config alter topic/TOPIC (or broker/ID) --set unclean.leader.election.enable=false"
             ),
-            ChecklistPoint.AutoCreate => (
+            ChecklistItem.AutoCreate => (
                 "a mistyped name creates no topic, unless its user has that right",
                 $"a mistyped name creates a topic on {named}",
                 "Set auto.create.topics.enable=false, and restart."
             ),
-            ChecklistPoint.Directories => (
+            ChecklistItem.Directories => (
                 "no log directory is in a temporary folder",
                 $"the system may empty {named}",
                 "Stop the node, move the directory to a permanent disk, and change log.dirs."
             ),
-            ChecklistPoint.Disks => (
+            ChecklistItem.Disks => (
                 $"no disk is more than {ProductionChecklist.DiskPercentMax} % full",
                 $"more than {ProductionChecklist.DiskPercentMax} % full: {named}",
                 "Add space, or shorten the retention of the largest topics: logctl cluster logdirs --topics"
             ),
-            ChecklistPoint.Tls => (
+            ChecklistItem.Tls => (
                 "every listener has TLS",
                 $"listeners without TLS: {named}",
                 "Move to listeners with SSL or SASL_SSL. For a new cluster: logctl security init"
             ),
-            ChecklistPoint.Logins => (
+            ChecklistItem.Logins => (
                 "every listener can identify its clients",
                 $"listeners without a login: {named}",
                 "Use SASL_SSL, or SSL with ssl.client.auth=required."
             ),
-            ChecklistPoint.MutualTls => (
+            ChecklistItem.MutualTls => (
                 "no listener relies on optional certificates",
                 $"cannot tell whether these listeners require a certificate: {named}",
                 "Make sure that the file of each node has listener.name.NAME.ssl.client.auth=required."
             ),
-            ChecklistPoint.Acls => (
+            ChecklistItem.Acls => (
                 "users may do only what ACLs allow",
                 $"users need no ACL on {named}",
                 "Add ACLs, set authorizer.class.name, remove allow.everyone.if.no.acl.found, and restart."
             ),
-            ChecklistPoint.Backup => (
+            ChecklistItem.Backup => (
                 "the backup is on time",
                 $"the backup is {named}",
                 named == "missing" ? "Turn it on: logctl backup start ADDRESS --key-file FILE" : "See: logctl backup status"
             ),
-            ChecklistPoint.Metrics => (
+            ChecklistItem.Metrics => (
                 "every broker offers metrics",
                 $"no metrics come from {named}",
                 "Set logcluster.http.listener=:9464 or logcluster.otlp.endpoint, and restart."

@@ -68,7 +68,7 @@ internal static class ApiComparison
                     (expected, actual) = (await OutcomeOfAsync(theirs), await OutcomeOfAsync(own));
                     return expected == actual;
                 },
-                theirs.IsRead ? Wait.Patience / 3 : TimeSpan.Zero
+                theirs.IsRead ? Wait.DefaultTimeout / 3 : TimeSpan.Zero
             );
             count++;
             differing += agrees ? 0 : 1;

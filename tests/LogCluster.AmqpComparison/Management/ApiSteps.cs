@@ -13,7 +13,7 @@ internal sealed class ApiSteps(ApiPorts ports, string rabbitmqadmin) : IAsyncDis
 {
     private const string Host = "managed";
 
-    private readonly ManagementClient _api = new(ports.Address, "guest", "guest", timeout: Wait.Patience);
+    private readonly ManagementClient _api = new(ports.Address, "guest", "guest", timeout: Wait.DefaultTimeout);
     private readonly string _export = Path.GetTempFileName();
     private IConnection? _client;
 

@@ -48,7 +48,7 @@ internal sealed class UserSteps(ApiPorts ports)
             Call("GET users/none/permissions"),
             new("EasyNetQ reads users and permissions", IsRead: false, async () =>
             {
-                using var api = new ManagementClient(ports.Address, "guest", "guest", timeout: Wait.Patience);
+                using var api = new ManagementClient(ports.Address, "guest", "guest", timeout: Wait.DefaultTimeout);
                 var permissions = (await api.GetPermissionsAsync()).Where(permission => permission.Vhost == Host);
                 return new object[] { (await api.GetUsersAsync()).Select(user => user.Name), permissions };
             }),

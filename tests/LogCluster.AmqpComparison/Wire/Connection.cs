@@ -20,7 +20,7 @@ internal sealed class Connection : IDisposable
 
     public Connection(int port)
     {
-        _socket = new("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = (int)Wait.Patience.TotalMilliseconds };
+        _socket = new("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = (int)Wait.DefaultTimeout.TotalMilliseconds };
         _input = new(_socket.GetStream());
         Expect("connection.start");
         var properties = new Table { ["capabilities"] = new Table { ["consumer_cancel_notify"] = true } };

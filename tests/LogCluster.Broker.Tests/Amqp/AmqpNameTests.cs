@@ -153,7 +153,7 @@ public sealed class AmqpNameTests
         });
         Assert.Equal(
             ["jobs-queue", topic],
-            cluster.Image.Topics.Values.Where(one => !InternalTopic.IsInternalName(one.Name)).Select(one => one.Name)
+            cluster.Image.Topics.Values.Where(one => !SystemTopic.IsInternalName(one.Name)).Select(one => one.Name)
         );
 
         void Restart(string version)

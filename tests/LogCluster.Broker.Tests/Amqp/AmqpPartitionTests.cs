@@ -95,7 +95,7 @@ public sealed class AmqpPartitionTests
             Assert.Empty(deposed.Pushes);
         });
 
-        int Leader() => cluster.Image.Topics[InternalTopic.AmqpTopology.Name].Partitions[0].Leader.Value;
+        int Leader() => cluster.Image.Topics[SystemTopic.AmqpTopology.Name].Partitions[0].Leader.Value;
     }
 
     /// <summary>A connection reset gets a broker fenced within a second, while it still holds or grants leases.</summary>

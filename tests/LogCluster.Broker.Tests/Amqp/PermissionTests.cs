@@ -49,7 +49,7 @@ public sealed class PermissionTests : IDisposable
             if (Record.Exception(() => ranges = PermissionPattern.Parse(pattern)) is AmqpException)
                 continue;
             takenCount++;
-            var regex = new Regex(pattern, RegexOptions.None, Wait.Patience);
+            var regex = new Regex(pattern, RegexOptions.None, Wait.DefaultTimeout);
             foreach (var name in names)
                 Assert.True(
                     regex.IsMatch(name)

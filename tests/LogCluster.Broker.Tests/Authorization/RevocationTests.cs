@@ -15,7 +15,7 @@ namespace LogCluster.Broker.Tests.Authorization;
 /// </summary>
 public sealed class RevocationTests : IDisposable
 {
-    private static readonly Acl[] Rights =
+    private static readonly Acl[] Permissions =
     [
         .. from resource in new[] { Resource.Topic(Worker.Topic), Resource.Topic("x"), Resource.Topic("out"), Resource.Group(Worker.Group) }
         from operation in new[] { AclOperation.Read, AclOperation.Write, AclOperation.Create, AclOperation.AlterConfigs }
@@ -37,14 +37,14 @@ public sealed class RevocationTests : IDisposable
     [InlineData("cron", "Write x")]
     public void Work_waits_while_its_owner_lacks_a_right_and_loses_nothing(string work, params string[] needed)
     {
-        _node.Grant(Rights);
+        _node.Grant(Permissions);
         _node.Create(Worker.Topic);
         _node.Create("out", ("errors.deadletterqueue.group.enable", "true"));
         var feed = SetUp(work);
         // The owner must come back from the disk.
         _node.Restart();
         var stopping = new List<string>();
-        foreach (var right in Rights)
+        foreach (var right in Permissions)
         {
             _node.Revoke(right);
             _node.Wait(1);

@@ -15,13 +15,13 @@ public sealed class SystemTopicTests
 {
     private const string Schemas = "_schemas";
 
-    public static TheoryData<string> Names => [.. InternalTopic.All.Select(row => row.Name)];
+    public static TheoryData<string> Names => [.. SystemTopic.All.Select(row => row.Name)];
 
     [Theory]
     [MemberData(nameof(Names))]
     public void A_user_with_all_topic_permissions_cannot_modify_a_system_topic(string name)
     {
-        var row = InternalTopic.All.Single(one => one.Name == name);
+        var row = SystemTopic.All.Single(one => one.Name == name);
         using var node = new MessageBroker([
             AmqpNodes.Listener,
             RegistryCalls.On,

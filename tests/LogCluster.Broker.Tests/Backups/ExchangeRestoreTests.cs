@@ -37,7 +37,7 @@ public sealed class ExchangeRestoreTests
             Assert.Equal(["due"], await source.ReadAsync());
         });
 
-        Assert.Equal(["due"], Restore(source, BackupFailpoints.Right));
+        Assert.Equal(["due"], Restore(source, BackupFailpoints.None));
         Assert.Empty(Restore(source, KeepsLastState));
     }
 
@@ -57,7 +57,7 @@ public sealed class ExchangeRestoreTests
             Assert.Equal(0, source.LogOf(source.Leader()).LogEndOffset);
         });
 
-        Assert.Equal(["in flight"], Restore(source, BackupFailpoints.Right));
+        Assert.Equal(["in flight"], Restore(source, BackupFailpoints.None));
     }
 
     [Fact]
@@ -74,7 +74,7 @@ public sealed class ExchangeRestoreTests
             await source.BackUpAsync();
         });
 
-        Assert.Equal(["before", "after"], Restore(source, BackupFailpoints.Right, ProduceAsync));
+        Assert.Equal(["before", "after"], Restore(source, BackupFailpoints.None, ProduceAsync));
         Assert.Equal(["before"], Restore(source, KeepsLastState, ProduceAsync));
 
         static Task ProduceAsync(TestConnection connection) => connection.ProduceAsync("source", Batches.Of("after"));

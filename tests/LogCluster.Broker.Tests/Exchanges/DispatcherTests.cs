@@ -17,8 +17,7 @@ public sealed class DispatcherTests
     private const int CheckAttempts = 2;
 
     [Fact]
-    public void Messages_leave_when_and_where_the_model_says_across_reloads() =>
-        Seeds.Pass(random => Run(random, ExchangeFailpoints.Right));
+    public void Messages_leave_when_and_where_the_model_says_across_reloads() => Seeds.Pass(random => Run(random, ExchangeFailpoints.None));
 
     [Fact]
     public void The_model_notices_ids_that_are_forgotten_early() => Seeds.Catch(random => Run(random, new ForgetsIdsEarly()));
@@ -26,13 +25,13 @@ public sealed class DispatcherTests
     [Fact]
     public void The_model_notices_cancelled_messages_that_come_back() => Seeds.Catch(random => Run(random, new DropsTombstones()));
 
-    private static void Run(Random random, ExchangeFailpoints rules)
+    private static void Run(Random random, ExchangeFailpoints failpoints)
     {
         using var log = new StoreLog();
         var hasDeadLetters = random.Next(2) == 0;
         var model = new Model(hasDeadLetters);
         var outboxes = new ListedOutboxes(hasDeadLetters);
-        var (exchange, schedule, dispatcher) = Load(log, rules, outboxes);
+        var (exchange, schedule, dispatcher) = Load(log, failpoints, outboxes);
         string?[] actions = [null, null, null, "cancel", "replace", "prepare", "prepare", "commit", "rollback"];
         for (var offset = 0; offset < 200; offset++)
         {
@@ -52,7 +51,7 @@ public sealed class DispatcherTests
                 dispatcher.FireDue(exchange.WallClockMs, countMax: 3);
             Commit();
             if (random.Next(20) == 0)
-                (exchange, schedule, dispatcher) = Load(log, rules, outboxes);
+                (exchange, schedule, dispatcher) = Load(log, failpoints, outboxes);
 
             Assert.Equal(model.Sent, outboxes.Sent);
             Assert.Equal(model.Pending.Select(one => one.Offset), schedule.All.OfType<Scheduled>().Select(one => one.Message.Offset));
@@ -65,7 +64,7 @@ public sealed class DispatcherTests
         void Commit() => exchange.Store.Commit(VersionPrefix.Encode(exchange.State), long.MaxValue);
     }
 
-    private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeFailpoints rules, IOutboxes outboxes)
+    private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeFailpoints failpoints, IOutboxes outboxes)
     {
         var overrides = TopicConfigs
             .NoOverrides.Add("exchange.type", "fanout")
@@ -75,9 +74,9 @@ public sealed class DispatcherTests
             .Add("exchange.check.interval.ms", $"{CheckIntervalMs}")
             .Add("exchange.check.attempts", $"{CheckAttempts}");
         var instructions = new InstructionReader("x", ExchangeSettings.Of(new(NodeConfig.Defaults, overrides))!, 1, 1_000);
-        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), rules), instructions, log.Memory, log.Time)
+        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), failpoints), instructions, log.Memory, log.Time)
         {
-            Rules = rules,
+            Failpoints = failpoints,
         };
         var schedule = new MessageSchedule(exchange.Store, exchange.State);
         return (exchange, schedule, new(exchange, schedule, outboxes));

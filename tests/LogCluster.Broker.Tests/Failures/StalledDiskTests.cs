@@ -38,7 +38,7 @@ public sealed class StalledDiskTests
                 await DescribeAsync(cluster, other) is { IsrNodes.Count: 1 } found && found.LeaderId == other
             );
             Assert.Contains(cluster.Node(node).ReasonsNotReady, reason => reason.Contains("has not answered", StringComparison.Ordinal));
-            Assert.Null(await connection.ReceiveRawAsync().WaitAsync(Wait.Patience));
+            Assert.Null(await connection.ReceiveRawAsync().WaitAsync(Wait.DefaultTimeout));
         }
         finally
         {
@@ -59,7 +59,7 @@ public sealed class StalledDiskTests
         var stop = cluster.DisposeAsync();
         try
         {
-            var stuck = await Assert.ThrowsAsync<IOException>(() => cluster.Node(1).StopStuck.WaitAsync(Wait.Patience));
+            var stuck = await Assert.ThrowsAsync<IOException>(() => cluster.Node(1).StopStuck.WaitAsync(Wait.DefaultTimeout));
             Assert.Contains("The disk of /data has not answered", stuck.Message, StringComparison.Ordinal);
         }
         finally

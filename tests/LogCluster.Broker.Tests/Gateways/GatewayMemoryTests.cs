@@ -33,8 +33,8 @@ public sealed class GatewayMemoryTests
 
         // The memory fills up, and is free again when the node has closed those connections.
         var budget = cluster.Node(1).Budgets!.ClientResponses;
-        await ReadUntilAsync(() => budget.UsedBytes > budget.LimitBytes / 3 * 2).WaitAsync(Wait.Patience);
-        await ReadUntilAsync(() => budget.UsedBytes < budget.LimitBytes / 3 * 2).WaitAsync(Wait.Patience);
+        await ReadUntilAsync(() => budget.UsedBytes > budget.LimitBytes / 3 * 2).WaitAsync(Wait.DefaultTimeout);
+        await ReadUntilAsync(() => budget.UsedBytes < budget.LimitBytes / 3 * 2).WaitAsync(Wait.DefaultTimeout);
         Assert.Equal(0, budget.ShortageCount);
         Array.ForEach(idlers, idler => idler.Dispose());
 

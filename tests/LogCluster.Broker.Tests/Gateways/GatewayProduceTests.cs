@@ -10,14 +10,14 @@ namespace LogCluster.Broker.Tests.Gateways;
 public sealed class GatewayProduceTests
 {
     [Fact]
-    public void A_short_stall_causes_no_retry() => Assert.Equal(("abc", 1), LogAfterStall(GatewayFailpoints.Right));
+    public void A_short_stall_causes_no_retry() => Assert.Equal(("abc", 1), LogAfterStall(GatewayFailpoints.None));
 
     [Fact]
     public void The_injected_bug_of_abandoning_a_stalled_broker_is_detected() =>
         Assert.True(LogAfterStall(new() { WaitsForStalledProduce = false }).Attempts > 1);
 
     [Fact]
-    public void Queued_batches_do_not_overtake_a_failed_batch() => Assert.Equal("abc", LogAfterFailover(GatewayFailpoints.Right).Log);
+    public void Queued_batches_do_not_overtake_a_failed_batch() => Assert.Equal("abc", LogAfterFailover(GatewayFailpoints.None).Log);
 
     [Fact]
     public void The_injected_bug_of_forwarding_queued_batches_is_detected() =>

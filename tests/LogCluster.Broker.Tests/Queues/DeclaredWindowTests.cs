@@ -15,7 +15,7 @@ public sealed class DeclaredWindowTests
 {
     [Fact]
     public void Consumers_and_members_get_what_the_model_gives_them_across_fail_overs() =>
-        Seeds.Pass(random => new Comparison(random, QueueFailpoints.Right).Run());
+        Seeds.Pass(random => new Comparison(random, QueueFailpoints.None).Run());
 
     [Fact]
     public void The_model_notices_a_delivery_beyond_the_stored_mark() =>
@@ -25,7 +25,7 @@ public sealed class DeclaredWindowTests
     public void The_model_notices_an_attempt_too_few() =>
         Seeds.Catch(random => new Comparison(random, new InjectedQueueBugs.OneAttemptLess()).Run());
 
-    private sealed class Comparison(Random random, QueueFailpoints rules) : IQueueObserver
+    private sealed class Comparison(Random random, QueueFailpoints failpoints) : IQueueObserver
     {
         private const string Member = "member";
 
@@ -83,7 +83,7 @@ public sealed class DeclaredWindowTests
         private void Load(List<long> marks)
         {
             _holders = [new(), new()];
-            _window = new(_stored with { Ranges = [.. _ranges.All] }, _log.Count, _settings, rules, this)
+            _window = new(_stored with { Ranges = [.. _ranges.All] }, _log.Count, _settings, failpoints, this)
             {
                 Marks = new(marks.Select(mark => Math.Min(mark, _log.Count))),
             };

@@ -9,7 +9,8 @@ namespace LogCluster.Broker.Tests.Store;
 public sealed class StoreTests
 {
     [Fact]
-    public void A_tree_reads_like_a_sorted_dictionary_through_flushes_and_merges() => Seeds.Pass(random => RunTree(random, new Right()));
+    public void A_tree_reads_like_a_sorted_dictionary_through_flushes_and_merges() =>
+        Seeds.Pass(random => RunTree(random, new NoFailpoints()));
 
     [Fact]
     public void The_model_notices_a_tree_that_drops_tombstones() => Seeds.Catch(random => RunTree(random, new DropsTombstones()));
@@ -18,7 +19,7 @@ public sealed class StoreTests
     public void The_model_notices_a_merge_that_misses_a_trim() => Seeds.Catch(random => RunTree(random, new MergesMissTrims()));
 
     [Fact]
-    public void A_new_leader_finds_the_last_whole_commit_despite_retention() => Seeds.Pass(random => RunStore(random, new Right()));
+    public void A_new_leader_finds_the_last_whole_commit_despite_retention() => Seeds.Pass(random => RunStore(random, new NoFailpoints()));
 
     [Fact]
     public void The_model_notices_a_store_that_forgets_trims() => Seeds.Catch(random => RunStore(random, new ForgetsTrims()));
@@ -29,7 +30,7 @@ public sealed class StoreTests
     private static void RunShared(Random random)
     {
         using var log = new StoreLog();
-        var store = new LogStore(log.Lead(), new Right());
+        var store = new LogStore(log.Lead(), new NoFailpoints());
         string[] names = ["a", "b", "c", "d"];
         var models = names.ToDictionary(name => name, _ => Model.Empty, StringComparer.Ordinal);
         for (var serial = 0; serial < 150; )
@@ -54,17 +55,17 @@ public sealed class StoreTests
             store.Commit([], long.MaxValue);
             log.Partition.DeleteBelow(store.NeededFromOffset);
             if (random.Next(8) == 0)
-                store = new(log.Lead(), new Right());
+                store = new(log.Lead(), new NoFailpoints());
             Assert.False(store.IsIncomplete);
             var read = names[random.Next(names.Length)];
             AssertSame(random, models[read], store.Tree(read));
         }
     }
 
-    private static void RunTree(Random random, StoreFailpoints rules)
+    private static void RunTree(Random random, StoreFailpoints failpoints)
     {
         using var log = new StoreLog();
-        var tree = new SortedTree("t", log.Lead(), [], rules) { IsHashed = random.Next(2) == 0 };
+        var tree = new SortedTree("t", log.Lead(), [], failpoints) { IsHashed = random.Next(2) == 0 };
         var model = Model.Empty;
         for (var step = 0; step < 150; step++)
         {
@@ -77,10 +78,10 @@ public sealed class StoreTests
         }
     }
 
-    private static void RunStore(Random random, StoreFailpoints rules)
+    private static void RunStore(Random random, StoreFailpoints failpoints)
     {
         using var log = new StoreLog();
-        var store = new LogStore(log.Lead(), rules);
+        var store = new LogStore(log.Lead(), failpoints);
         (Model Tree, byte[] State) committed = (Model.Empty, []);
         for (var step = 0; step < 100; step++)
         {
@@ -98,7 +99,7 @@ public sealed class StoreTests
 
             if (isTorn || random.Next(15) == 0)
             {
-                store = new(log.Lead(isTorn ? random.NextInt64(endOffset, store.Address + 1) : null), rules);
+                store = new(log.Lead(isTorn ? random.NextInt64(endOffset, store.Address + 1) : null), failpoints);
                 Assert.False(store.IsIncomplete);
                 log.Partition.DeleteBelow(store.NeededFromOffset);
                 Assert.Equal(committed.State, store.LoadedState);
@@ -149,7 +150,7 @@ public sealed class StoreTests
 
     private static string? TextOf(ReadOnlyMemory<byte>? value) => value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null;
 
-    private sealed class Right : StoreFailpoints;
+    private sealed class NoFailpoints : StoreFailpoints;
 
     private sealed class DropsTombstones : StoreFailpoints
     {

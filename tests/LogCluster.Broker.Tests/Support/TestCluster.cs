@@ -88,10 +88,10 @@ internal sealed class TestCluster : IDisposable
     public Func<ReplicationContext, ReplicationContext> Replication { get; set; } = context => context;
 
     /// <summary>The injected gateway bugs of nodes that start later.</summary>
-    public GatewayFailpoints Gateway { get; set; } = GatewayFailpoints.Right;
+    public GatewayFailpoints Gateway { get; set; } = GatewayFailpoints.None;
 
     /// <summary>The backup failpoints of the nodes that start from now on.</summary>
-    public BackupFailpoints Backup { get; set; } = BackupFailpoints.Right;
+    public BackupFailpoints Backup { get; set; } = BackupFailpoints.None;
 
     public SimulatedBucket Bucket => World.Bucket;
 

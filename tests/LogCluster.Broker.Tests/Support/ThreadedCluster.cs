@@ -32,7 +32,7 @@ internal sealed class ThreadedCluster : IAsyncDisposable
         var voters = string.Join(',', Enumerable.Range(1, count).Select(id => $"{id}@{cluster.HostOf(id)}:{ControllerPort}"));
         for (var id = 1; id <= count; id++)
             cluster.Add(id, voters, config);
-        await Task.WhenAll(cluster._nodes.Select(node => Task.Run(() => node.StartAsync("/")))).WaitAsync(Wait.Patience);
+        await Task.WhenAll(cluster._nodes.Select(node => Task.Run(() => node.StartAsync("/")))).WaitAsync(Wait.DefaultTimeout);
         return cluster;
     }
 
@@ -62,5 +62,6 @@ internal sealed class ThreadedCluster : IAsyncDisposable
     public ValueTask<IFrameChannel> OpenChannelAsync(int id, int port) =>
         _tcp.ConnectAsync(new PeerAddress(HostOf(id), port), CancellationToken.None);
 
-    public async ValueTask DisposeAsync() => await Task.WhenAll(_nodes.Select(node => Task.Run(node.StopAsync))).WaitAsync(Wait.Patience);
+    public async ValueTask DisposeAsync() =>
+        await Task.WhenAll(_nodes.Select(node => Task.Run(node.StopAsync))).WaitAsync(Wait.DefaultTimeout);
 }

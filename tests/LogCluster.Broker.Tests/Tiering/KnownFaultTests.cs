@@ -133,7 +133,7 @@ public sealed class KnownFaultTests
             await cluster.FillAsync(0, 20);
             await cluster.UntilAsync(() => Enumerable.Range(1, 3).All(node => cluster.LogOf(node).LocalStartOffset == 16));
         });
-        var keeper = cluster.Image.FindTopic(InternalTopic.RemoteLogMetadata.Name)!.Partitions[0].Leader.Value;
+        var keeper = cluster.Image.FindTopic(SystemTopic.RemoteLogMetadata.Name)!.Partitions[0].Leader.Value;
         cluster.Stop(keeper);
         foreach (var node in Enumerable.Range(1, 3).Where(node => node != keeper))
         {

@@ -20,15 +20,15 @@ public sealed class MishapTests
         using var cluster = Create(1, ("log.retention.check.interval.ms", "500"), ("log.roll.ms", "1000"));
         cluster.Run(1, async connection =>
         {
-            var created = await connection.CallAsync(CreateTopic(InternalTopic.RemoteLogMetadata.Name), CreateTopicsVersion);
+            var created = await connection.CallAsync(CreateTopic(SystemTopic.RemoteLogMetadata.Name), CreateTopicsVersion);
             Assert.Equal(ErrorCode.InvalidConfig, created.Topics[0].ErrorCode);
 
             // As a broker of Kafka with remote.log.metadata.topic.retention.ms would.
-            await connection.CallAsync(CreateTopic(InternalTopic.RemoteLogMetadata.Name, 1, ("retention.ms", "1000")), CreateTopicsVersion);
+            await connection.CallAsync(CreateTopic(SystemTopic.RemoteLogMetadata.Name, 1, ("retention.ms", "1000")), CreateTopicsVersion);
             await cluster.CreateTieredAsync();
             await cluster.FillAsync(0, 20);
             await cluster.Delay(TimeSpan.FromSeconds(20));
-            var list = ConfigResource.Topic(InternalTopic.RemoteLogMetadata.Name);
+            var list = ConfigResource.Topic(SystemTopic.RemoteLogMetadata.Name);
             Assert.Equal(ErrorCode.InvalidConfig, await cluster.AlterAsync(list, ("cleanup.policy", "compact")));
         });
         cluster.Stop(1);

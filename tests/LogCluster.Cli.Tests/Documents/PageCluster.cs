@@ -31,7 +31,10 @@ internal sealed partial class PageCluster(string[] hosts, string[] pageSettings)
             await KafkaTools.Run("storage", "format", "-t", BrokerCluster.ClusterId, "-c", Configure(host)).RunAsync();
         await Task.WhenAll(hosts.Select(host => StartAsync(host, service)));
         var complete = $"controllers +ok +{Math.Min(Members.Length, 3)} .*\nbrokers +ok +{Brokers.Count()} ";
-        await Wait.ForAsync(() => RunAsync("logctl health"), printed => Regex.IsMatch(printed, complete, RegexOptions.None, Wait.Patience));
+        await Wait.ForAsync(
+            () => RunAsync("logctl health"),
+            printed => Regex.IsMatch(printed, complete, RegexOptions.None, Wait.DefaultTimeout)
+        );
     }
 
     /// <summary>Returns stdout and stderr, with the addresses of the page.</summary>

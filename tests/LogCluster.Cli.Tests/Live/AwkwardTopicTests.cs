@@ -148,7 +148,7 @@ public sealed class AwkwardTopicTests
             new ProducerConfig { BootstrapServers = bootstrap, TransactionalId = isTransactional ? "writer" : null }
         ).Build();
         if (isTransactional)
-            producer.InitTransactions(Wait.Patience);
+            producer.InitTransactions(Wait.DefaultTimeout);
         var json = JsonSerializer.SerializeToUtf8Bytes(new { name = Name, items = new[] { new { price = 7m }, new { price = 1.50m } } });
         for (var batch = 0; batch < 30; batch++)
         {
@@ -160,9 +160,9 @@ public sealed class AwkwardTopicTests
                 SendAsync($"c{batch}", json)
             );
             if (isTransactional && batch % 2 == 0)
-                producer.AbortTransaction(Wait.Patience);
+                producer.AbortTransaction(Wait.DefaultTimeout);
             else if (isTransactional)
-                producer.CommitTransaction(Wait.Patience);
+                producer.CommitTransaction(Wait.DefaultTimeout);
         }
 
         if (topic == "trimmed")
@@ -208,7 +208,7 @@ public sealed class AwkwardTopicTests
         ).Build();
         consumer.Assign(new TopicPartitionOffset(topic, 0, Offset.Beginning));
         var records = new List<ConsumeResult<string, byte[]>>();
-        while (consumer.Consume(Wait.Patience) is { IsPartitionEOF: false } record)
+        while (consumer.Consume(Wait.DefaultTimeout) is { IsPartitionEOF: false } record)
             records.Add(record);
         return records;
     }

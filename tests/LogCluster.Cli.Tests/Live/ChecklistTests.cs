@@ -86,7 +86,7 @@ public sealed class ChecklistTests
 
         await logctl.LinesAsync("config alter broker --set min.insync.replicas=1");
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.Output.Contains("too few copies", StringComparison.Ordinal));
-        await logctl.LinesAsync(ChecklistText.Of(ChecklistPoint.Defaults, ["any"]).Remedy!.Split("logctl ")[1]);
+        await logctl.LinesAsync(ChecklistText.Of(ChecklistItem.Defaults, ["any"]).Remedy!.Split("logctl ")[1]);
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
         (await logctl.RunAsync("cluster check --skip ssl")).Failed(2, "the points are health, ");
 
@@ -126,7 +126,7 @@ public sealed class ChecklistTests
     private static string FailedBy(ClusterFacts cluster) =>
         string.Join(
             ' ',
-            Enum.GetValues<ChecklistPoint>()
+            Enum.GetValues<ChecklistItem>()
                 .Where(point => ChecklistText.Of(point, ProductionChecklist.FaultsOf(point, cluster)).Remedy is not null)
         );
 }

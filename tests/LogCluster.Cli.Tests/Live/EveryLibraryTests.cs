@@ -75,7 +75,7 @@ public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroke
         consumer.Commit([new TopicPartitionOffset("epochs", 0, 1, leaderEpoch: 0)]);
         await Logctl.LinesAsync("offsets reset epochs --all-topics --to 0 --execute");
         await Logctl.LinesAsync("offsets undo epochs --execute");
-        Assert.Equal(0, consumer.Committed([new("epochs", 0)], Wait.Patience)[0].LeaderEpoch);
+        Assert.Equal(0, consumer.Committed([new("epochs", 0)], Wait.DefaultTimeout)[0].LeaderEpoch);
     }
 
     [Fact]

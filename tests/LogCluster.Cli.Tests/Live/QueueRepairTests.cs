@@ -142,7 +142,7 @@ public sealed class QueueRepairTests
                 TimeProvider.System,
                 "test",
                 [new PeerAddress(node.Nodes[0].Host, node.Nodes[0].Port)],
-                Wait.Patience
+                Wait.DefaultTimeout
             )
         );
 

@@ -60,7 +60,7 @@ public sealed class ScriptedIncidentTests
         };
         using var consumer = new ConsumerBuilder<Ignore, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Subscribe("orders");
-        consumer.Commit(consumer.Consume(Wait.Patience));
+        consumer.Commit(consumer.Consume(Wait.DefaultTimeout));
         await logctl.UntilAsync("Stuck", "groups diagnose billing", "verdict");
         Assert.Contains("billing is stuck at offset 1 of orders-", (await logctl.RunAsync("health")).Output, StringComparison.Ordinal);
         await UntilSumAsync("logcluster_group_lag_records{group=\"billing\"}", sum => sum is > 0 and < Partitions * 2, 1, 2, 3);

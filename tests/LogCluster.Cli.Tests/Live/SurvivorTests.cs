@@ -47,7 +47,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     {
         var network = new AwkwardNetwork(lookUpTime: TimeSpan.FromSeconds(3.5));
         using var admin = new AdminClient(
-            new ClusterAccess(network, TimeProvider.System, "test", [new("entry", survivor.Port)], Wait.Patience)
+            new ClusterAccess(network, TimeProvider.System, "test", [new("entry", survivor.Port)], Wait.DefaultTimeout)
         );
         var (_, problems) = await NodeChecks.ControllersAsync(admin);
         Assert.Equal(

@@ -83,11 +83,7 @@ public sealed class TransactionsTests(LiveBroker live) : IClassFixture<LiveBroke
         (await logctl.RunAsync("topics create orders")).Succeeded();
         using var transaction = new OpenTransaction(node.Bootstrap, "copier", "orders", "copiers", timeoutMs: 1_000);
         (await logctl.RunAsync("health --disk-full 100")).Succeeded();
-        var health = await Wait.ForAsync(
-            () => logctl.RunAsync("health --disk-full 100"),
-            result => result.ExitCode != 0,
-            Wait.LongPatience
-        );
+        var health = await Wait.ForAsync(() => logctl.RunAsync("health --disk-full 100"), result => result.ExitCode != 0, Wait.LongTimeout);
         Assert.Contains("copier has been open for", health.EndedWith(1).Output, StringComparison.Ordinal);
     }
 }

@@ -18,7 +18,7 @@ public sealed class UnservedGroupTests
         await logctl.LinesAsync("consume orders --group billing --count 1");
         await logctl.LinesAsync("consume orders --share-group jobs --count 1 --follow");
         using var admin = new AdminClient(
-            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new(broker.Host, broker.Port)], Wait.Patience)
+            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new(broker.Host, broker.Port)], Wait.DefaultTimeout)
         );
         var downgrade = new UpdateFeaturesRequest { FeatureUpdates = [new() { Feature = "share.version", UpgradeType = 2 }] };
         (await (await admin.Cluster.AnyAsync()).SendAsync(downgrade)).Dispose();

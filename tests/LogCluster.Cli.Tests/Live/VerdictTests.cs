@@ -60,7 +60,7 @@ public sealed class VerdictTests
         await new Logctl(node.Bootstrap).LinesAsync("topics create wide --partitions 500");
         var network = new CountingNetwork();
         using var admin = new AdminClient(
-            new ClusterAccess(network, TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.Patience)
+            new ClusterAccess(network, TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.DefaultTimeout)
         );
         for (var group = 0; group < 25; group++)
             await admin.Commits.CommitAsync($"g{group}", new Dictionary<TopicPartition, long> { [new("wide", 0)] = 0 });
@@ -97,7 +97,7 @@ public sealed class VerdictTests
             await logctl.LinesAsync($"produce slow -p {partition}", string.Join('\n', Enumerable.Repeat("sleep3", 1_000)));
         await logctl.LinesAsync("offsets reset slow --topic slow --to 0 --execute");
         using var admin = new AdminClient(
-            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.Patience)
+            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.DefaultTimeout)
         );
         await using var member = new ClientHabits(node.Bootstrap, "slow").StartMember(library, new());
 
@@ -115,7 +115,7 @@ public sealed class VerdictTests
                 );
                 return committed == 4_000;
             },
-            patience: Wait.LongPatience
+            timeout: Wait.LongTimeout
         );
         await logctl.LinesAsync("produce slow -p 0", "sleep12000\nnext");
         await Wait.ForAsync(ConditionAsync, condition => condition == "Stuck");
@@ -131,7 +131,7 @@ public sealed class VerdictTests
         await using var node = await BrokerProcess.StartAsync("offsets.topic.num.partitions=1");
         var logctl = new Logctl(node.Bootstrap);
         using var admin = new AdminClient(
-            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.Patience)
+            new ClusterAccess(new CountingNetwork(), TimeProvider.System, "test", [new("127.0.0.1", node.Port)], Wait.DefaultTimeout)
         );
         foreach (var days in new[] { 3, 0 })
         {

@@ -24,17 +24,17 @@ internal sealed class OpenTransaction : IDisposable
         using var consumer = new ConsumerBuilder<Ignore, Ignore>(new ConsumerConfig { BootstrapServers = bootstrap, GroupId = group })
             .SetLogHandler((_, _) => { })
             .Build();
-        _producer.InitTransactions(Wait.Patience);
+        _producer.InitTransactions(Wait.DefaultTimeout);
         _producer.BeginTransaction();
         _producer.Produce(
             new TopicPartition(topic, 0),
             new Message<Null, string> { Value = "in the transaction", Timestamp = new Timestamp(DateTime.UtcNow - recordAge) }
         );
-        Assert.Equal(0, _producer.Flush(Wait.Patience));
-        _producer.SendOffsetsToTransaction([new TopicPartitionOffset(topic, 0, 0)], consumer.ConsumerGroupMetadata, Wait.Patience);
+        Assert.Equal(0, _producer.Flush(Wait.DefaultTimeout));
+        _producer.SendOffsetsToTransaction([new TopicPartitionOffset(topic, 0, 0)], consumer.ConsumerGroupMetadata, Wait.DefaultTimeout);
     }
 
-    public void Commit() => _producer.CommitTransaction(Wait.Patience);
+    public void Commit() => _producer.CommitTransaction(Wait.DefaultTimeout);
 
     public void Dispose() => _producer.Dispose();
 }

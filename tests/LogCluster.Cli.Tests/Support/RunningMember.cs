@@ -55,7 +55,7 @@ internal sealed class RunningMember : IAsyncDisposable
 
     public async Task UntilAsync(Func<bool> isReached)
     {
-        await Wait.UntilAsync(() => isReached() || _run.IsCompleted, patience: Wait.LongPatience);
+        await Wait.UntilAsync(() => isReached() || _run.IsCompleted, timeout: Wait.LongTimeout);
         Assert.True(isReached(), $"the member has ended: {_run.Exception}");
     }
 

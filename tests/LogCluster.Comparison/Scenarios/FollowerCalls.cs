@@ -157,7 +157,7 @@ internal static class FollowerCalls
         });
 
     private static Task<TResponse> UntilAsync<TResponse>(Func<Task<TResponse>> ask, Func<TResponse, bool> isReached) =>
-        Wait.ForAsync(ask, isReached, Wait.LongPatience);
+        Wait.ForAsync(ask, isReached, Wait.LongTimeout);
 
     private static ListOffsetsRequest OfAnyReplica(long timestamp) =>
         ListOffsets(Subject, 0, timestamp).With(request => request.ReplicaId = DebuggingReplicaId);

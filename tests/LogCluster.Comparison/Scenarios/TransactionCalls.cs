@@ -93,12 +93,12 @@ internal static class TransactionCalls
         }
 
         calls.Add("another producer during a transaction, at once", InitVersion, Init("impatient"));
-        calls.AddPatient("the other producer, a moment later", _ => Init("impatient"));
-        calls.AddPatient("another producer during a transaction", _ => Init("taken over"));
+        calls.AddWithRetries("the other producer, a moment later", _ => Init("impatient"));
+        calls.AddWithRetries("another producer during a transaction", _ => Init("taken over"));
         calls.AddEnd("taken over", "the transaction was aborted");
         calls.Add("a commit of the first producer", EndVersion, peer => End(peer, "taken over", isCommit: true));
         calls.Add("an abort of the first producer", EndVersion, peer => End(peer, "taken over", isCommit: false));
-        calls.AddPatient("a producer during its own transaction", peer => InitAgain(peer, "interrupted"));
+        calls.AddWithRetries("a producer during its own transaction", peer => InitAgain(peer, "interrupted"));
         calls.AddEnd("interrupted", "its transaction was aborted");
         calls.Add("with the same epoch again", InitVersion, peer => InitAgain(peer, "interrupted"));
     }

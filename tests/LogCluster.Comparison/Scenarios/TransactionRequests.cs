@@ -38,7 +38,7 @@ internal static class TransactionRequests
         calls.Add("a producer for later calls", InitVersion, _ => Init(id, timeoutMs), Known(id));
 
     /// <summary>Adds a call that clients repeat while the last transaction of the producer ends.</summary>
-    public static void AddPatient(
+    public static void AddWithRetries(
         this CallList calls,
         string name,
         RequestMaker<InitProducerIdRequest, InitProducerIdResponse> make,

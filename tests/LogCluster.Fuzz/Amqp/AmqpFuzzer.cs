@@ -37,7 +37,7 @@ internal sealed class AmqpFuzzer(int port)
                     throw new InvalidDataException("The node has reported a failure.");
             }
 
-            if (!await Wait.IsReachedAsync(async () => await node.MetricsAsync("logcluster_amqp_connections") is [1], Wait.Patience))
+            if (!await Wait.IsReachedAsync(async () => await node.MetricsAsync("logcluster_amqp_connections") is [1], Wait.DefaultTimeout))
                 throw new InvalidDataException("The node keeps connections that have ended.");
         }
         catch (Exception e) when (e is IOException or InvalidDataException or SocketException or HttpRequestException)
@@ -115,7 +115,7 @@ internal sealed class AmqpFuzzer(int port)
         ];
         var damaged = random.Next(pieces.Count);
         pieces[damaged] = _source.Mutate(pieces[damaged], random);
-        using var client = new TcpClient("127.0.0.1", port) { ReceiveTimeout = (int)Wait.Patience.TotalMilliseconds };
+        using var client = new TcpClient("127.0.0.1", port) { ReceiveTimeout = (int)Wait.DefaultTimeout.TotalMilliseconds };
         try
         {
             client.Client.Send(pieces.SelectMany(piece => piece).ToArray());

@@ -48,7 +48,7 @@ internal static class BudgetCheck
         var bytes = request.Encode(node, (int)(2 * limitBytes / ChargedEntryBytes));
         using var channel = await node.ConnectAsync(CrowdedNode.Stranger);
         var before = (await node.Process.MetricsAsync(Allocated))[0];
-        await CrowdedNode.SendAsync(channel, bytes).WaitAsync(Wait.LongPatience);
+        await CrowdedNode.SendAsync(channel, bytes).WaitAsync(Wait.LongTimeout);
         // The frame itself is copied once while it grows.
         var tookBytes = (await node.Process.MetricsAsync(Allocated))[0] - before - (2L * bytes.Length);
         return tookBytes > limitBytes * 3 / 4

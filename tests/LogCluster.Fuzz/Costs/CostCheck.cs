@@ -104,7 +104,7 @@ internal static class CostCheck
         var before = await node.Process.MetricsAsync(counters);
         if (before.Contains(0))
             throw new InvalidOperationException("The node does not have the counters of its cost.");
-        await CrowdedNode.SendAsync(channel, bytes).WaitAsync(Wait.LongPatience);
+        await CrowdedNode.SendAsync(channel, bytes).WaitAsync(Wait.LongTimeout);
         var after = await node.Process.MetricsAsync(counters);
         return new Cost(bytes.Length, after[0] - before[0], after[1] - before[1]);
     }

@@ -232,7 +232,7 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
                 response = TResponse.Read(ref reader, version);
                 return SuccessTally.IsGood(response);
             },
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         return succeeded ? response : throw new IOException($"{TRequest.Key} does not succeed.");
     }

@@ -11,7 +11,7 @@ internal sealed class FuzzedNode : IDisposable
 
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-fuzz-").FullName;
     private readonly Queue<string> _lines = new();
-    private readonly HttpClient _http = new() { Timeout = Wait.LongPatience };
+    private readonly HttpClient _http = new() { Timeout = Wait.LongTimeout };
     private readonly NodeProcess _process;
     private readonly int _port;
 

@@ -67,11 +67,11 @@ internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : ID
 
     private async Task<IReadOnlyList<ApiInfo>> OfferedAsync(PeerAddress listener)
     {
-        using var client = await BrokerClient.ConnectAsync(_network, listener, "fuzz", TimeProvider.System, Wait.LongPatience);
+        using var client = await BrokerClient.ConnectAsync(_network, listener, "fuzz", TimeProvider.System, Wait.LongTimeout);
         using var answer = await client.SendAsync(
             new ApiVersionsRequest { ClientSoftwareName = "fuzz", ClientSoftwareVersion = "1" },
             version: 4,
-            Wait.LongPatience
+            Wait.LongTimeout
         );
         return [.. answer.Body.ApiKeys.Select(api => ApiVersions.Get((ApiKey)api.ApiKey))];
     }

@@ -163,7 +163,7 @@ public sealed class AmqpSocket : IDisposable
     public async ValueTask ExchangeAsync()
     {
         await FlushAsync();
-        var count = await _stream.ReadAsync(_input.AsMemory(_inputBytes)).AsTask().WaitAsync(Wait.LongPatience);
+        var count = await _stream.ReadAsync(_input.AsMemory(_inputBytes)).AsTask().WaitAsync(Wait.LongTimeout);
         _inputBytes += count > 0 ? count : throw new IOException("the broker has closed the socket");
         if (_inputBytes == _input.Length && _input.Length < InputBytesMax)
             Array.Resize(ref _input, 2 * _input.Length);

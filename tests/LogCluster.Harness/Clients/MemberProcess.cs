@@ -51,7 +51,7 @@ public sealed class MemberProcess : IAsyncDisposable
     {
         if (!_process.HasExited)
             Signals.Send(_process.Id, Signals.Terminate);
-        using var limit = new CancellationTokenSource(Wait.Patience);
+        using var limit = new CancellationTokenSource(Wait.DefaultTimeout);
         await _process.WaitForExitAsync(limit.Token);
     }
 

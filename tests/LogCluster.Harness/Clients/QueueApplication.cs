@@ -68,7 +68,7 @@ public sealed class QueueApplication : IAsyncDisposable
         StockClient.Values(bootstrap, topic, (int)StockClient.EndOffset(bootstrap, topic));
 
     /// <summary>Waits until each record is accepted or a dead letter, or the time is over. Returns the dead letters.</summary>
-    public async Task<string[]> DrainAsync(string bootstrap, IEnumerable<string> values, TimeSpan patience)
+    public async Task<string[]> DrainAsync(string bootstrap, IEnumerable<string> values, TimeSpan timeout)
     {
         var accepted = Seen.Select(seen => seen.Record.Value).Where(value => VerdictOf(value) == Verdict.Accept);
         string[] letters = [];
@@ -78,7 +78,7 @@ public sealed class QueueApplication : IAsyncDisposable
                 letters = ValuesOf(bootstrap, DeadLetters);
                 return Task.FromResult(!values.Except(accepted.Concat(letters), StringComparer.Ordinal).Any());
             },
-            patience
+            timeout
         );
         return letters;
     }

@@ -69,7 +69,7 @@ public static class StockClient
         var values = new string[count];
         for (var i = 0; i < count; i++)
         {
-            var result = consumer.Consume(Wait.Patience) ?? throw new TimeoutException($"only {i} of {count} records arrived");
+            var result = consumer.Consume(Wait.DefaultTimeout) ?? throw new TimeoutException($"only {i} of {count} records arrived");
             values[i] = Encoding.UTF8.GetString(result.Message.Value);
         }
 
@@ -79,7 +79,7 @@ public static class StockClient
     public static long EndOffset(string bootstrap, string topic)
     {
         using var consumer = Consumer(bootstrap, topic);
-        return consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), Wait.Patience).High;
+        return consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), Wait.DefaultTimeout).High;
     }
 
     /// <summary>Creates a topic with one partition.</summary>

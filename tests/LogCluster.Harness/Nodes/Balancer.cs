@@ -40,7 +40,7 @@ public sealed class Balancer : IDisposable
         var balancer = new Balancer();
         await File.WriteAllLinesAsync(balancer._file, configuration);
         var process = balancer._process = new NodeProcess(["/usr/sbin/haproxy", "-db", "-f", balancer._file]);
-        await Wait.RetryAsync(ConnectAsync, e => e is SocketException && !process.HasEnded, Wait.Patience);
+        await Wait.RetryAsync(ConnectAsync, e => e is SocketException && !process.HasEnded, Wait.DefaultTimeout);
         return balancer;
 
         async Task ConnectAsync()

@@ -73,7 +73,7 @@ public sealed class MinioProcess : IAsyncDisposable
     }
 
     private static Task UntilServedAsync(Tool request) =>
-        Wait.RetryAsync(() => request.RunAsync(), e => e is InvalidOperationException, Wait.LongPatience);
+        Wait.RetryAsync(() => request.RunAsync(), e => e is InvalidOperationException, Wait.LongTimeout);
 
     public Task KillAsync() => _process!.StopAsync(Signals.Kill);
 

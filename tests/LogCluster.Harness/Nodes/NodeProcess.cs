@@ -103,7 +103,7 @@ public sealed class NodeProcess : IDisposable
     {
         if (!HasEnded)
             _process.Kill(entireProcessTree: true);
-        Ended.Wait(Wait.Patience);
+        Ended.Wait(Wait.DefaultTimeout);
         _process.Dispose();
     }
 
@@ -111,7 +111,7 @@ public sealed class NodeProcess : IDisposable
     {
         try
         {
-            await task.WaitAsync(Wait.LongPatience);
+            await task.WaitAsync(Wait.LongTimeout);
         }
         catch (TimeoutException e)
         {

@@ -63,7 +63,7 @@ public sealed class RabbitNode : IAsyncDisposable
             await Wait.RetryAsync(
                 async () => connection = await factory.CreateConnectionAsync(),
                 e => e is BrokerUnreachableException && !_server.HasExited,
-                Wait.LongPatience
+                Wait.LongTimeout
             );
             return connection!;
         }

@@ -30,7 +30,7 @@ public sealed class RunningNodes : IDisposable
     {
         while (true)
         {
-            await Wait.UntilAsync(() => !_unread.IsEmpty || _process.Ended.IsCompleted, () => Output, Wait.LongPatience, $"'{text}'");
+            await Wait.UntilAsync(() => !_unread.IsEmpty || _process.Ended.IsCompleted, () => Output, Wait.LongTimeout, $"'{text}'");
             if (!_unread.TryDequeue(out var printed))
                 return null;
             if (printed.Contains(text, StringComparison.Ordinal))

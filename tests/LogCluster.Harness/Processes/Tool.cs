@@ -6,7 +6,7 @@ namespace LogCluster.Harness.Processes;
 public sealed class Tool(string file, params string[] args)
 {
     /// <summary>After this time the program is killed, and the call fails.</summary>
-    public TimeSpan TimeLimit { get; init; } = Wait.LongPatience;
+    public TimeSpan TimeLimit { get; init; } = Wait.LongTimeout;
 
     /// <summary>For a test that must see an error line while the program runs.</summary>
     public Tool WithErrorsInOutput() => new("sh", ["-c", "exec \"$0\" \"$@\" 2>&1", file, .. args]) { TimeLimit = TimeLimit };

@@ -20,8 +20,8 @@ internal sealed class AmqpClient(IConnection connection, IChannel channel) : IAs
         {
             Uri = new(uri),
             AutomaticRecoveryEnabled = false,
-            ContinuationTimeout = Wait.Patience,
-            HandshakeContinuationTimeout = Wait.Patience,
+            ContinuationTimeout = Wait.DefaultTimeout,
+            HandshakeContinuationTimeout = Wait.DefaultTimeout,
         };
         configure?.Invoke(factory);
         var connection = await factory.CreateConnectionAsync();
@@ -39,7 +39,7 @@ internal sealed class AmqpClient(IConnection connection, IChannel channel) : IAs
         channel
             .BasicPublishAsync(exchange, key, mandatory: true, properties ?? new(), Encoding.UTF8.GetBytes(text))
             .AsTask()
-            .WaitAsync(Wait.Patience);
+            .WaitAsync(Wait.DefaultTimeout);
 
     public async Task<string?> GetAsync(string queue, bool autoAck = true) =>
         await channel.BasicGetAsync(queue, autoAck) is { } message ? Encoding.UTF8.GetString(message.Body.Span) : null;

@@ -44,7 +44,7 @@ public sealed class AmqpClientTests(AmqpFixture node) : IClassFixture<AmqpFixtur
     [InlineData("request_reply", "call-1: 12 boxes of tea")]
     public async Task The_classic_patterns_print_what_arrived(string pattern, params string[] lines)
     {
-        var program = new Tool(Executables.Built("Patterns"), pattern, node.Uri) { TimeLimit = Wait.Patience };
+        var program = new Tool(Executables.Built("Patterns"), pattern, node.Uri) { TimeLimit = Wait.DefaultTimeout };
         Assert.Equal(string.Join('\n', lines) + '\n', await program.OutputAsync());
     }
 

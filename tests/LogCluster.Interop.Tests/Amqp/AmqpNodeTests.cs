@@ -45,7 +45,7 @@ public sealed class AmqpNodeTests
             await first.DeclareAsync("orders");
         await BrokerCluster.InSyncAsync(nodes.Nodes[0]);
         using var admin = StockClient.Admin(nodes.Nodes[0].Bootstrap);
-        var leader = admin.GetMetadata("orders-queue", Wait.Patience).Topics[0].Partitions[0].Leader;
+        var leader = admin.GetMetadata("orders-queue", Wait.DefaultTimeout).Topics[0].Partitions[0].Leader;
         await using var doomed = await AmqpClient.ConnectAsync(nodes.UriOf(leader));
         await using var publisher = await AmqpClient.ConnectAsync(nodes.UriOf((leader % 3) + 1));
         await using var consumer = await AmqpClient.ConnectAsync(nodes.UriOf(((leader + 1) % 3) + 1));

@@ -192,7 +192,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         foreach (var (signal, left) in new[] { (Signals.Terminate, 75_000), (Signals.Kill, 50_000) })
         {
             using var run = Process.Start(Executables.Logctl, Words(from, to, move));
-            await Wait.UntilAsync(async () => await old.Channel.MessageCountAsync("orders") < left, patience: Wait.LongPatience);
+            await Wait.UntilAsync(async () => await old.Channel.MessageCountAsync("orders") < left, timeout: Wait.LongTimeout);
             Signals.Send(run.Id, signal);
             await run.WaitForExitAsync();
             Assert.NotEqual(0, run.ExitCode);

@@ -30,7 +30,7 @@ public sealed class RestoreTests
         await StockClient.CreateAsync(node.Bootstrap, "orders");
         await InteropClient.All["confluent"].WriteAsync(node.Bootstrap, "orders", "none", written.Text);
         await LogctlAsync(node, "offsets commit billing --offset orders:0=5000 --execute");
-        await LogctlAsync(node, "backup now").WaitAsync(Wait.Patience);
+        await LogctlAsync(node, "backup now").WaitAsync(Wait.DefaultTimeout);
         await LogctlAsync(node, "topics delete orders --execute");
 
         await LogctlAsync(node, "restore topic orders --execute");
@@ -112,7 +112,7 @@ public sealed class RestoreTests
     private Task UntilMoreAsync()
     {
         var count = CountOf("due") + NumbersPerKill;
-        return Wait.UntilAsync(() => CountOf("due") >= count && CountOf("copies") > 0, patience: Wait.LongPatience);
+        return Wait.UntilAsync(() => CountOf("due") >= count && CountOf("copies") > 0, timeout: Wait.LongTimeout);
 
         int CountOf(string name) => _acknowledged.Count(one => one.Name == name);
     }
@@ -186,7 +186,7 @@ public sealed class RestoreTests
     {
         using var consumer = StockClient.Consumer(nodes.Brokers.Bootstrap, topic, reportsEnds: true);
         var values = new List<string>();
-        while (consumer.Consume(Wait.Patience) is { IsPartitionEOF: false } read)
+        while (consumer.Consume(Wait.DefaultTimeout) is { IsPartitionEOF: false } read)
             values.Add(Encoding.UTF8.GetString(read.Message.Value));
         return values;
     }

@@ -21,14 +21,14 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
                 Configs = new() { ["retention.ms"] = "1234567" },
             },
         ]);
-        var made = Assert.Single(admin.GetMetadata(topic, Wait.Patience).Topics);
+        var made = Assert.Single(admin.GetMetadata(topic, Wait.DefaultTimeout).Topics);
         Assert.Equal([0, 1, 2], made.Partitions.Select(partition => partition.PartitionId).Order());
         Assert.All(made.Partitions, partition =>
             Assert.Equal((1, 1, 1), (partition.Leader, partition.Replicas.Single(), partition.InSyncReplicas.Single()))
         );
 
         await admin.DeleteTopicsAsync([topic]);
-        Assert.DoesNotContain(admin.GetMetadata(Wait.Patience).Topics, left => left.Topic == topic);
+        Assert.DoesNotContain(admin.GetMetadata(Wait.DefaultTimeout).Topics, left => left.Topic == topic);
         Assert.DoesNotContain(Directory.EnumerateDirectories(fixture.Broker.DataDirectory, $"{topic}-*"), left =>
             !left.EndsWith("-delete", StringComparison.Ordinal)
         );
@@ -104,7 +104,7 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
     {
         using var admin = StockClient.Admin(fixture.Bootstrap);
 
-        var metadata = admin.GetMetadata(Wait.Patience);
+        var metadata = admin.GetMetadata(Wait.DefaultTimeout);
 
         var broker = Assert.Single(metadata.Brokers);
         Assert.Equal((1, "127.0.0.1", fixture.Broker.Port), (broker.BrokerId, broker.Host, broker.Port));
@@ -151,11 +151,11 @@ public sealed class AdminTests(BrokerFixture fixture) : IClassFixture<BrokerFixt
         Assert.Equal(0, Find(At(-5)));
         Assert.Equal(3, Find(At(3)));
         Assert.Equal(Offset.End.Value, Find(At(10)));
-        var range = consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), Wait.Patience);
+        var range = consumer.QueryWatermarkOffsets(new TopicPartition(topic, 0), Wait.DefaultTimeout);
         Assert.Equal((0, 10), (range.Low.Value, range.High.Value));
 
         long Find(Timestamp time) =>
-            consumer.OffsetsForTimes([new(new TopicPartition(topic, 0), time)], Wait.Patience).Single().Offset.Value;
+            consumer.OffsetsForTimes([new(new TopicPartition(topic, 0), time)], Wait.DefaultTimeout).Single().Offset.Value;
         Timestamp At(int second) => new(first + 1_000 * second, TimestampType.CreateTime);
     }
 

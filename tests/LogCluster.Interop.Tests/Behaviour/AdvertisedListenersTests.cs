@@ -41,7 +41,7 @@ public sealed class AdvertisedListenersTests
 
     private static (string Host, int Port) Advertised(Confluent.Kafka.IAdminClient admin)
     {
-        var broker = Assert.Single(admin.GetMetadata(Wait.Patience).Brokers);
+        var broker = Assert.Single(admin.GetMetadata(Wait.DefaultTimeout).Brokers);
         return (broker.Host, broker.Port);
     }
 }

@@ -49,7 +49,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         });
 
         // The library waits forever for a topic that is missing in the response.
-        await admin.DeleteTopicsAsync([topic]).WaitAsync(Wait.Patience);
+        await admin.DeleteTopicsAsync([topic]).WaitAsync(Wait.DefaultTimeout);
         await Wait.UntilAsync(async () =>
             (await DescribeAsync(admin, topic, other))
                 .Select(described => described.Error.Code)
@@ -68,7 +68,7 @@ public abstract class ConfluentAdmin(BrokersFixture fixture)
         Assert.Equal(fixture.Bootstrap.Split(',').Order(), cluster.Nodes.Select(node => $"{node.Host}:{node.Port}").Order());
         Assert.Contains(cluster.Controller.Id, cluster.Nodes.Select(node => node.Id));
         Assert.Contains(AclOperation.Create, cluster.AuthorizedOperations);
-        var metadata = admin.GetMetadata(Wait.Patience);
+        var metadata = admin.GetMetadata(Wait.DefaultTimeout);
         Assert.Equal(cluster.Nodes.Select(node => node.Id).Order(), metadata.Brokers.Select(broker => broker.BrokerId).Order());
     }
 

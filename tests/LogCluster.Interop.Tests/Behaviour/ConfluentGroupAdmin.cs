@@ -58,7 +58,7 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         );
         using var consumer = Consumer(group);
         consumer.Subscribe(topic);
-        for (var end = DateTime.UtcNow + Wait.Patience; consumer.Assignment.Count < 2 && DateTime.UtcNow < end; )
+        for (var end = DateTime.UtcNow + Wait.DefaultTimeout; consumer.Assignment.Count < 2 && DateTime.UtcNow < end; )
             consumer.Consume(TimeSpan.FromMilliseconds(100));
         consumer.Commit([new TopicPartitionOffset(topic, 0, 0)]);
 
@@ -83,10 +83,10 @@ public abstract class ConfluentGroupAdmin(BrokersFixture fixture)
         Assert.Equal([new(topic, 0), new(topic, 1)], member.Assignment.TopicPartitions.OrderBy(partition => partition.Partition.Value));
 
         // The older calls.
-        var told = admin.ListGroup(group, Wait.Patience);
+        var told = admin.ListGroup(group, Wait.DefaultTimeout);
         Assert.Equal(("Stable", "consumer", "roundrobin"), (told.State, told.ProtocolType, told.Protocol));
         Assert.Equal(consumer.MemberId, Assert.Single(told.Members).MemberId);
-        Assert.Contains(admin.ListGroups(Wait.Patience), listed =>
+        Assert.Contains(admin.ListGroups(Wait.DefaultTimeout), listed =>
             listed.Group == group && listed.Broker.BrokerId == described.Coordinator.Id
         );
 

@@ -14,7 +14,7 @@ public sealed class GettingStartedTests
     {
         await using var broker = await BrokerProcess.StartAsync();
         var program = Compile("global using System;\nglobal using System.Threading.Tasks;\n" + Example("csharp", broker));
-        await Task.Run(() => program.EntryPoint!.Invoke(null, [Array.Empty<string>()])).WaitAsync(Wait.Patience);
+        await Task.Run(() => program.EntryPoint!.Invoke(null, [Array.Empty<string>()])).WaitAsync(Wait.DefaultTimeout);
         Assert.Equal(["hello from C#"], StockClient.Values(broker.Bootstrap, "greetings", 1));
     }
 
@@ -71,7 +71,7 @@ public sealed class GettingStartedTests
         using var process = Process.Start(start)!;
         try
         {
-            return await process.StandardOutput.ReadLineAsync().WaitAsync(Wait.Patience);
+            return await process.StandardOutput.ReadLineAsync().WaitAsync(Wait.DefaultTimeout);
         }
         finally
         {

@@ -80,9 +80,9 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
             new PeerAddress("127.0.0.1", fixture.Broker.Port),
             "mutations",
             TimeProvider.System,
-            Wait.Patience
+            Wait.DefaultTimeout
         );
-        using (await client.SendAsync(new MetadataRequest { Topics = [new() { Name = topic }] }, 9, Wait.Patience))
+        using (await client.SendAsync(new MetadataRequest { Topics = [new() { Name = topic }] }, 9, Wait.DefaultTimeout))
         {
             // The request creates the topic.
         }
@@ -124,7 +124,7 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
         }
 
         var request = new FetchRequest { Topics = [new() { Topic = topic, Partitions = [new() { PartitionMaxBytes = 1 }] }] };
-        using var response = await client.SendAsync(request, 11, Wait.Patience);
+        using var response = await client.SendAsync(request, 11, Wait.DefaultTimeout);
         var batch = response.Body.Responses[0].Partitions[0].Records.Memory.ToArray();
         Assert.Equal((int)codec, batch[AttributesAt + 1]);
         return batch;
@@ -164,7 +164,7 @@ public sealed class MutatedBatchTests(BrokerFixture fixture) : IClassFixture<Bro
             Acks = 1,
             TopicData = [new() { Name = topic, PartitionData = [new() { Records = new RecordData(batch) }] }],
         };
-        using var response = await client.SendAsync(request, 9, Wait.Patience);
+        using var response = await client.SendAsync(request, 9, Wait.DefaultTimeout);
         return response.Body.Responses[0].PartitionResponses[0].ErrorCode == ErrorCode.None;
     }
 }

@@ -48,7 +48,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
 
         Assert.Equal(0, report.Offset.Value);
         using var admin = StockClient.Admin(fixture.Bootstrap);
-        Assert.Single(admin.GetMetadata(topic, Wait.Patience).Topics[0].Partitions);
+        Assert.Single(admin.GetMetadata(topic, Wait.DefaultTimeout).Topics[0].Partitions);
     }
 
     [Fact]
@@ -72,7 +72,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
             new[] { ErrorCode.Local_UnknownTopic, ErrorCode.Local_UnknownPartition, ErrorCode.UnknownTopicOrPart }
         );
         using var admin = StockClient.Admin(broker.BootstrapServers);
-        Assert.Empty(admin.GetMetadata(Wait.Patience).Topics);
+        Assert.Empty(admin.GetMetadata(Wait.DefaultTimeout).Topics);
     }
 
     [Fact]
@@ -104,7 +104,7 @@ public sealed class ProducerTests(BrokerFixture fixture) : IClassFixture<BrokerF
             );
 
         using var consumer = StockClient.Consumer(fixture.Bootstrap, topic);
-        var read = Enumerable.Range(0, 4).Select(_ => consumer.Consume(Wait.Patience).Message).ToArray();
+        var read = Enumerable.Range(0, 4).Select(_ => consumer.Consume(Wait.DefaultTimeout).Message).ToArray();
 
         Assert.Equal([null, [], [1], null], read.Select(message => message.Key));
         Assert.Equal([null, [], null, [2]], read.Select(message => message.Value));

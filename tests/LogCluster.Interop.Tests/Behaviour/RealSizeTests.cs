@@ -34,7 +34,7 @@ public sealed class RealSizeTests : IAsyncLifetime
         {
             foreach (var number in Enumerable.Range(0, 3 * Keys))
                 Send(producer, $"key{number % Keys:D8}", latest[$"key{number % Keys:D8}"] = Value(number));
-            producer.Flush(Wait.Patience);
+            producer.Flush(Wait.DefaultTimeout);
             // A record that is a week younger than the others rolls the segment.
             await producer.ProduceAsync(Topic, new() { Key = "last", Value = latest["last"] = "" });
         }
@@ -52,16 +52,16 @@ public sealed class RealSizeTests : IAsyncLifetime
         await CreateAsync(("retention.ms", "-1"));
         using (var producer = Producer(new() { TransactionalId = "writer" }))
         {
-            producer.InitTransactions(Wait.Patience);
+            producer.InitTransactions(Wait.DefaultTimeout);
             foreach (var numbers in Enumerable.Range(0, Transactions * RecordsEach).Chunk(RecordsEach))
             {
                 producer.BeginTransaction();
                 Array.ForEach(numbers, number => Send(producer, "", Value(number)));
-                producer.Flush(Wait.Patience);
+                producer.Flush(Wait.DefaultTimeout);
                 if (IsCommitted(numbers[0]))
-                    producer.CommitTransaction(Wait.Patience);
+                    producer.CommitTransaction(Wait.DefaultTimeout);
                 else
-                    producer.AbortTransaction(Wait.Patience);
+                    producer.AbortTransaction(Wait.DefaultTimeout);
             }
         }
 
@@ -85,10 +85,10 @@ public sealed class RealSizeTests : IAsyncLifetime
         {
             for (var number = 0; number < Keys; number++)
                 Send(producer, "old", Value(number));
-            producer.Flush(Wait.Patience);
+            producer.Flush(Wait.DefaultTimeout);
             for (var number = 0; number < Count; number++)
                 producer.Produce(Topic, new() { Key = "new", Value = Value(number) });
-            producer.Flush(Wait.Patience);
+            producer.Flush(Wait.DefaultTimeout);
         }
 
         await Wait.UntilAsync(() => ReadAll()[0].Key == "new");
@@ -146,7 +146,9 @@ public sealed class RealSizeTests : IAsyncLifetime
         using var consumer = new ConsumerBuilder<string, string>(config).SetLogHandler((_, _) => { }).Build();
         consumer.Assign(new TopicPartitionOffset(Topic, 0, Offset.Beginning));
         var records = new List<Message<string, string>>();
-        while ((consumer.Consume(Wait.Patience) ?? throw new TimeoutException("the consumer stopped")) is { IsPartitionEOF: false } read)
+        while (
+            (consumer.Consume(Wait.DefaultTimeout) ?? throw new TimeoutException("the consumer stopped")) is { IsPartitionEOF: false } read
+        )
             records.Add(read.Message);
         return records;
     }

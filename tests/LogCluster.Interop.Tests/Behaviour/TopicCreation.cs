@@ -13,7 +13,7 @@ internal static class TopicCreation
         {
             using var admin = StockClient.Admin(node.Bootstrap);
             await Wait.UntilAsync(() =>
-                topics.All(topic => admin.GetMetadata(Wait.Patience).Topics.Exists(heard => heard.Topic == topic.Name))
+                topics.All(topic => admin.GetMetadata(Wait.DefaultTimeout).Topics.Exists(heard => heard.Topic == topic.Name))
             );
         }
     }

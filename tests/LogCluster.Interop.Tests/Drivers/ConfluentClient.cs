@@ -35,7 +35,7 @@ internal sealed class ConfluentClient : InteropClient
                 producer.Produce(new TopicPartition(topic, 0), message, report => failures += report.Error.IsError ? 1 : 0);
             }
 
-            Assert.Equal(0, producer.Flush(Wait.Patience));
+            Assert.Equal(0, producer.Flush(Wait.DefaultTimeout));
             Assert.Equal(0, failures);
         });
 
@@ -45,7 +45,8 @@ internal sealed class ConfluentClient : InteropClient
             using var consumer = StockClient.Consumer(bootstrap, topic);
             for (var i = 0; i < check.Count; i++)
             {
-                var result = consumer.Consume(Wait.Patience) ?? throw new TimeoutException($"only {i} of {check.Count} records arrived");
+                var result = consumer.Consume(Wait.DefaultTimeout)
+                    ?? throw new TimeoutException($"only {i} of {check.Count} records arrived");
                 var headers = string.Join(
                     ',',
                     result.Message.Headers.Select(header => $"{header.Key}={Encoding.ASCII.GetString(header.GetValueBytes())}")

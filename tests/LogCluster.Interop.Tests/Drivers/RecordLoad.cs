@@ -67,20 +67,21 @@ internal sealed class RecordLoad : IDisposable
     {
         using var admin = StockClient.Admin(_bootstrap);
         await Wait.UntilAsync(() =>
-            admin.GetMetadata(_topic, Wait.Patience).Topics.Single().Partitions is [var only]
+            admin.GetMetadata(_topic, Wait.DefaultTimeout).Topics.Single().Partitions is [var only]
             && only.InSyncReplicas.Length == only.Replicas.Length
         );
     }
 
     /// <summary>Completes when more records are acknowledged, so the cluster works.</summary>
-    /// <param name="patienceMax">
+    /// <param name="timeoutMax">
     /// Null for the usual time. A machine that vanishes closes no connection, and librdkafka waits a minute for its response.
     /// </param>
-    public Task WaitForProgressAsync(TimeSpan? patienceMax = null) => WaitForAsync(AcknowledgedCount + 20, patienceMax ?? Wait.Patience);
+    public Task WaitForProgressAsync(TimeSpan? timeoutMax = null) =>
+        WaitForAsync(AcknowledgedCount + 20, timeoutMax ?? Wait.DefaultTimeout);
 
-    private async Task WaitForAsync(int acknowledgedCount, TimeSpan patienceMax)
+    private async Task WaitForAsync(int acknowledgedCount, TimeSpan timeoutMax)
     {
-        await Wait.UntilAsync(() => AcknowledgedCount >= acknowledgedCount || _producing.IsCompleted, patience: patienceMax);
+        await Wait.UntilAsync(() => AcknowledgedCount >= acknowledgedCount || _producing.IsCompleted, timeout: timeoutMax);
         if (_producing.IsCompleted)
             await _producing;
     }
@@ -88,7 +89,7 @@ internal sealed class RecordLoad : IDisposable
     /// <summary>Stops the load, and checks that each acknowledged record exists once at its offset.</summary>
     public async Task VerifyAsync()
     {
-        await WaitForAsync(RecordsMin, Wait.Patience);
+        await WaitForAsync(RecordsMin, Wait.DefaultTimeout);
         _isOver = true;
         await _producing;
         Assert.Equal(Enumerable.Range(0, _sent).Select(i => $"{i}"), StockClient.Values(_bootstrap, _topic, _sent));

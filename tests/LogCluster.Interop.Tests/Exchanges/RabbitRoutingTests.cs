@@ -107,7 +107,7 @@ public sealed class RabbitRoutingTests
         // The exchange has delivered as many records as RabbitMQ, and then it has none left. Too few show in the comparison.
         await Wait.IsReachedAsync(
             () => Task.FromResult(TargetsOf(type, bindings).Sum(target => StockClient.EndOffset(bootstrap, target)) >= expectedCount),
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         await Wait.ForAsync(QuorumText.Logctl(bootstrap, "exchanges", "describe", type, "-o", "jsonl").OutputAsync, described =>
             JsonElement.Parse(described).GetProperty("due").GetInt64() == 0

@@ -38,7 +38,7 @@ public sealed class OneAddressTests(BalancedFixture fixture) : ClientMatrix(fixt
     public async Task Clients_learn_one_address_and_logctl_sees_the_true_nodes()
     {
         using var admin = StockClient.Admin(_address);
-        Assert.Equal([_address], admin.GetMetadata(Wait.Patience).Brokers.Select(broker => $"{broker.Host}:{broker.Port}"));
+        Assert.Equal([_address], admin.GetMetadata(Wait.DefaultTimeout).Brokers.Select(broker => $"{broker.Host}:{broker.Port}"));
         var health = await QuorumText.Logctl(_address, "health", "--wait", "2m", "--disk-full", "100").OutputAsync();
         Assert.Contains("3 brokers in service", health, StringComparison.Ordinal);
     }

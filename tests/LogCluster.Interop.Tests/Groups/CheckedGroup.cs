@@ -68,7 +68,7 @@ internal sealed class CheckedGroup : IAsyncDisposable
     public async Task<List<JsonElement>> UntilStableAsync(params string[] types)
     {
         var describe = QuorumText.Logctl(Bootstrap, "groups", "describe", Group, "--members", "-o", "jsonl");
-        var rows = RowsOf((await Wait.ForAsync(describe.TryAsync, result => IsStable(RowsOf(result.Output)), Wait.LongPatience)).Output);
+        var rows = RowsOf((await Wait.ForAsync(describe.TryAsync, result => IsStable(RowsOf(result.Output)), Wait.LongTimeout)).Output);
         var owned = rows.SelectMany(row => row.GetProperty("partitions").EnumerateArray()).Select(name => $"{name}").ToList();
         Assert.Distinct(owned, StringComparer.Ordinal);
         Assert.Equal(Partitions, owned.Count);
@@ -105,7 +105,7 @@ internal sealed class CheckedGroup : IAsyncDisposable
             await RealTime.PassAsync(SendPause);
         }
 
-        Assert.Equal(0, producer.Flush(Wait.LongPatience));
+        Assert.Equal(0, producer.Flush(Wait.LongTimeout));
     }
 
     public MemberProcess Script(string name, string interpreter, string file, params string[] more) =>
@@ -178,8 +178,7 @@ internal sealed class CheckedGroup : IAsyncDisposable
             () => $"{string.Join(", ", members.Except(_log.Readers))} read nothing; the newest said: {newest?.Errors}"
         );
 
-    private static Task UntilAsync(Func<bool> condition, Func<string> otherwise) =>
-        Wait.UntilAsync(condition, otherwise, Wait.LongPatience);
+    private static Task UntilAsync(Func<bool> condition, Func<string> otherwise) => Wait.UntilAsync(condition, otherwise, Wait.LongTimeout);
 
     public async ValueTask DisposeAsync()
     {

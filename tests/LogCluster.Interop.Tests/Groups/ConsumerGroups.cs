@@ -108,7 +108,7 @@ public abstract class ConsumerGroups : IAsyncLifetime
             consumer.Subscribe("t");
             var values = new List<string>();
             var clock = System.Diagnostics.Stopwatch.StartNew();
-            while (values.Count < count && clock.Elapsed < Wait.Patience)
+            while (values.Count < count && clock.Elapsed < Wait.DefaultTimeout)
             {
                 if (consumer.Consume(TimeSpan.FromSeconds(1)) is { } result)
                 {

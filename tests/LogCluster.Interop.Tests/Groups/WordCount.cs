@@ -59,7 +59,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
         );
         _consumer.Assign(new TopicPartitionOffset("counts", 0, Offset.Beginning));
         // Makes the cluster create the topic of the offsets.
-        _consumer.Committed(Wait.Patience);
+        _consumer.Committed(Wait.DefaultTimeout);
     }
 
     /// <summary>An instance that ran before finds its state directory again.</summary>
@@ -150,7 +150,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     {
         for (var watch = Stopwatch.StartNew(); !isReached(); await RealTime.PassAsync(50))
         {
-            if (watch.Elapsed > Wait.LongPatience)
+            if (watch.Elapsed > Wait.LongTimeout)
                 Assert.Fail(
                     $"Waited for {goal}:\n{string.Join('\n', _instances.Select(one => $"{_states[one.Key]}\n{one.Value.Errors}"))}"
                 );

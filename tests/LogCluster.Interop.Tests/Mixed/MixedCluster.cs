@@ -73,7 +73,7 @@ internal sealed class MixedCluster : IAsyncDisposable
     private async Task CreateTopicAsync()
     {
         using var admin = StockClient.Admin(Bootstrap);
-        await Wait.UntilAsync(() => admin.GetMetadata(Wait.Patience).Brokers.Count == Count);
+        await Wait.UntilAsync(() => admin.GetMetadata(Wait.DefaultTimeout).Brokers.Count == Count);
         await admin.CreateTopicsAsync([
             new TopicSpecification
             {
@@ -92,9 +92,9 @@ internal sealed class MixedCluster : IAsyncDisposable
         await Wait.UntilAsync(
             () =>
                 admin
-                    .GetMetadata(Wait.Patience)
+                    .GetMetadata(Wait.DefaultTimeout)
                     .Topics.All(topic => topic.Partitions.All(partition => partition.InSyncReplicas.Length == partition.Replicas.Length)),
-            patience: Wait.LongPatience
+            timeout: Wait.LongTimeout
         );
     }
 
@@ -130,7 +130,7 @@ internal sealed class MixedCluster : IAsyncDisposable
     {
         using var admin = StockClient.Admin(Bootstrap);
         await Wait.UntilAsync(() =>
-            admin.GetMetadata(topic, Wait.Patience).Topics.Single().Partitions.All(partition => partition.Leader == leader.Id)
+            admin.GetMetadata(topic, Wait.DefaultTimeout).Topics.Single().Partitions.All(partition => partition.Leader == leader.Id)
         );
     }
 
@@ -179,7 +179,7 @@ internal sealed class MixedCluster : IAsyncDisposable
         using var consumer = StockClient.Consumer(bootstrap, Topic);
         return Enumerable
             .Range(0, Partitions)
-            .Sum(index => consumer.QueryWatermarkOffsets(new TopicPartition(Topic, index), Wait.Patience).High.Value);
+            .Sum(index => consumer.QueryWatermarkOffsets(new TopicPartition(Topic, index), Wait.DefaultTimeout).High.Value);
     }
 
     public async ValueTask DisposeAsync()

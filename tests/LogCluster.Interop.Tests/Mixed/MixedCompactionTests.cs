@@ -73,13 +73,13 @@ public sealed class MixedCompactionTests
     }
 
     private static Task CompactedAsync(string bootstrap, string topic) =>
-        Wait.UntilAsync(() => Read(bootstrap, topic).Count <= CompactedMax, patience: Wait.LongPatience);
+        Wait.UntilAsync(() => Read(bootstrap, topic).Count <= CompactedMax, timeout: Wait.LongTimeout);
 
     private static List<(string Key, string Round)> Read(string bootstrap, string topic)
     {
         using var consumer = StockClient.Consumer(bootstrap, topic, reportsEnds: true);
         var records = new List<(string, string)>();
-        while (consumer.Consume(Wait.Patience) is { IsPartitionEOF: false } record)
+        while (consumer.Consume(Wait.DefaultTimeout) is { IsPartitionEOF: false } record)
             records.Add((Encoding.UTF8.GetString(record.Message.Key), Encoding.UTF8.GetString(record.Message.Value).Split(' ')[0]));
         return records;
     }

@@ -159,7 +159,7 @@ internal sealed class RunningApplication : IAsyncDisposable
     public Task WaitForProgressAsync()
     {
         var wanted = Sent + ProgressRecords;
-        return Wait.UntilAsync(() => SeenCount >= wanted, patience: Wait.LongPatience);
+        return Wait.UntilAsync(() => SeenCount >= wanted, timeout: Wait.LongTimeout);
     }
 
     /// <summary>
@@ -171,7 +171,7 @@ internal sealed class RunningApplication : IAsyncDisposable
         await _producing;
         // Duplicates may follow the last record, so each group reads up to the end of the log.
         var endOffset = MixedCluster.EndOffsetOf(_bootstrap);
-        await Wait.IsReachedAsync(() => Task.FromResult(SeenCount >= endOffset), Wait.Patience);
+        await Wait.IsReachedAsync(() => Task.FromResult(SeenCount >= endOffset), Wait.DefaultTimeout);
         await _stopConsuming.CancelAsync();
         await _consuming;
         Assert.Empty(_errors);

@@ -127,7 +127,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await transactions.CompleteAsync();
         await application.CompleteAsync();
         // Kafka 4.3 has no dead letters, so only the accepted records can be followed there.
-        var letters = kafkaHome is null ? await queue.DrainAsync(clients, jobs, Wait.Patience) : [];
+        var letters = kafkaHome is null ? await queue.DrainAsync(clients, jobs, Wait.DefaultTimeout) : [];
         Assert.Empty(
             QueueApplication.Violations(
                 jobs.Where(job => kafkaHome is null || QueueApplication.VerdictOf(job) == Verdict.Accept),
@@ -141,7 +141,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         {
             jobs.AddRange(Enumerable.Range(jobs.Count, 100).Select(number => $"{number}"));
             await Task.WhenAll(jobs[^100..].Select(job => producer.ProduceAsync(QueueApplication.Topic, new() { Value = job })));
-            await Wait.UntilAsync(() => queue.Seen.Any(seen => seen.Record.Value == jobs[^1]), patience: Wait.LongPatience);
+            await Wait.UntilAsync(() => queue.Seen.Any(seen => seen.Record.Value == jobs[^1]), timeout: Wait.LongTimeout);
             await streams.RunUntilAsync(WordCount.Alone);
         }
     }

@@ -111,7 +111,7 @@ public sealed class GroupIncidentTests
                 return seen.SetEquals(expected);
             },
             () => $"missing: {string.Join(", ", expected.Except(seen))}; unexpected: {string.Join(", ", seen.Except(expected))}",
-            Wait.LongPatience
+            Wait.LongTimeout
         );
     }
 
@@ -132,11 +132,11 @@ public sealed class GroupIncidentTests
                 producer.Produce(topic, new() { Value = "old", Timestamp = new(DateTime.UtcNow.AddHours(-ageHours)) });
         }
 
-        Assert.Equal(0, producer.Flush(Wait.Patience));
-        transactions.InitTransactions(Wait.Patience);
+        Assert.Equal(0, producer.Flush(Wait.DefaultTimeout));
+        transactions.InitTransactions(Wait.DefaultTimeout);
         transactions.BeginTransaction();
         await transactions.ProduceAsync("aborted", new() { Value = "never" });
-        transactions.AbortTransaction(Wait.Patience);
+        transactions.AbortTransaction(Wait.DefaultTimeout);
         transactions.BeginTransaction();
         await transactions.ProduceAsync("blocked", new() { Value = "open" });
         foreach (var (group, _, _) in Expected)

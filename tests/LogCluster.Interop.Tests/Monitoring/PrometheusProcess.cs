@@ -65,7 +65,7 @@ internal sealed class PrometheusProcess : IAsyncDisposable
     public async Task UntilDataAsync(IEnumerable<string> queries)
     {
         foreach (var query in queries)
-            await Wait.UntilAsync(() => HasDataAsync(query), patience: Wait.LongPatience, goal: query);
+            await Wait.UntilAsync(() => HasDataAsync(query), timeout: Wait.LongTimeout, goal: query);
     }
 
     private async Task<bool> HasDataAsync(string query)

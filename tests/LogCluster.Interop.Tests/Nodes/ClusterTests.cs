@@ -78,7 +78,7 @@ public sealed class ClusterTests
                     ReplicationFactor = 3,
                 },
             ]);
-            var topic = admin.GetMetadata($"by-{node.Port}", Wait.Patience).Topics.Single();
+            var topic = admin.GetMetadata($"by-{node.Port}", Wait.DefaultTimeout).Topics.Single();
             Assert.All(topic.Partitions, partition => Assert.Equal([1, 2, 3], partition.Replicas.Order()));
         }
     }

@@ -150,10 +150,10 @@ public sealed class HttpTests
                 TransactionTimeoutMs = 8_000,
             }
         ).SetLogHandler((_, _) => { }).Build();
-        producer.InitTransactions(Wait.Patience);
+        producer.InitTransactions(Wait.DefaultTimeout);
         producer.BeginTransaction();
         await producer.ProduceAsync("copies", new() { Value = "committed" });
-        producer.CommitTransaction(Wait.Patience);
+        producer.CommitTransaction(Wait.DefaultTimeout);
         producer.BeginTransaction();
         await producer.ProduceAsync("copies", new() { Value = "late" });
         var metrics = await Http.GetStringAsync($"http://127.0.0.1:{port}/metrics");

@@ -40,7 +40,7 @@ public sealed class MetadataSnapshotTests
         Assert.InRange(FirstOffset(away), reached + 1, long.MaxValue);
         Assert.NotEmpty(Directory.GetFiles(MetadataOf(away), "*.checkpoint"));
         using var admin = StockClient.Admin(away.Bootstrap);
-        var topics = admin.GetMetadata(Wait.Patience).Topics.Select(topic => topic.Topic).ToHashSet();
+        var topics = admin.GetMetadata(Wait.DefaultTimeout).Topics.Select(topic => topic.Topic).ToHashSet();
         Assert.All(Names("before").Concat(Names("meanwhile")), topic => Assert.Contains(topic, topics));
 
         // The node votes: it forms a majority with one of the others.
@@ -69,7 +69,7 @@ public sealed class MetadataSnapshotTests
                     NumPartitions = 1,
                     ReplicationFactor = 2,
                 }),
-            new() { OperationTimeout = Wait.Patience, RequestTimeout = Wait.Patience }
+            new() { OperationTimeout = Wait.DefaultTimeout, RequestTimeout = Wait.DefaultTimeout }
         );
     }
 }

@@ -74,7 +74,7 @@ public abstract class RestartInTheMiddle
                 RealTime.Pass(Pace);
         }
 
-        Assert.Equal(0, producer.Flush(Wait.Patience));
+        Assert.Equal(0, producer.Flush(Wait.DefaultTimeout));
         return number;
     }
 

@@ -45,7 +45,7 @@ public sealed class SignalTests
         _ = cluster.Nodes[1].Launch();
         // The first write deletes the marker. That is right after the election, before the broker registers.
         // Spinning notices that within a millisecond.
-        Assert.True(SpinWait.SpinUntil(() => !File.Exists(marker), Wait.Patience), "The node has written nothing.");
+        Assert.True(SpinWait.SpinUntil(() => !File.Exists(marker), Wait.DefaultTimeout), "The node has written nothing.");
         Assert.Equal(0, (await cluster.Nodes[0].TerminateAsync()).ExitCode);
         Assert.True(File.Exists(marker));
     }

@@ -66,14 +66,14 @@ public sealed class SmallMachineTests
                         new(broker.Host, broker.Port),
                         "test",
                         TimeProvider.System,
-                        Wait.Patience
+                        Wait.DefaultTimeout
                     );
                     await Wait.UntilAsync(async () =>
                     {
-                        using var found = await client.SendAsync(new FindCoordinatorRequest { Key = "g" }, 3, Wait.LongPatience);
+                        using var found = await client.SendAsync(new FindCoordinatorRequest { Key = "g" }, 3, Wait.LongTimeout);
                         return found.Body.ErrorCode == Core.ErrorCode.None;
                     });
-                    using var response = await client.SendAsync(request, 5, Wait.LongPatience);
+                    using var response = await client.SendAsync(request, 5, Wait.LongTimeout);
                     Assert.Equal(groupCount, response.Body.Groups.Count);
                 })
         );

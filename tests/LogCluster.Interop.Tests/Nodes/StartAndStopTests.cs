@@ -14,7 +14,7 @@ public sealed class StartAndStopTests
         Assert.Single(broker.Lines, line => BrokerProcess.ReadyLine().IsMatch(line));
         Assert.Equal(0, Array.FindIndex(broker.Lines, line => line.Contains("Formatted", StringComparison.Ordinal)));
         using var admin = StockClient.Admin(broker.Bootstrap);
-        Assert.Equal(broker.Port, Assert.Single(admin.GetMetadata(Wait.Patience).Brokers).Port);
+        Assert.Equal(broker.Port, Assert.Single(admin.GetMetadata(Wait.DefaultTimeout).Brokers).Port);
     }
 
     [Fact]
@@ -23,7 +23,7 @@ public sealed class StartAndStopTests
         await using var broker = await BrokerProcess.StartAsync();
         await ProduceAsync(broker, "t", Records);
         using var consumer = StockClient.Consumer(broker.Bootstrap, "t");
-        Assert.NotNull(consumer.Consume(Wait.Patience));
+        Assert.NotNull(consumer.Consume(Wait.DefaultTimeout));
 
         var (exitCode, took) = await broker.TerminateAsync();
 

@@ -63,7 +63,7 @@ public sealed class TroubledHostTests : IDisposable
         }
 
         Assert.Equal(["served"], StockClient.Values(node.Bootstrap, "t0", 1));
-        Assert.Equal(0, (await node.TerminateAsync().WaitAsync(Wait.Patience)).ExitCode);
+        Assert.Equal(0, (await node.TerminateAsync().WaitAsync(Wait.DefaultTimeout)).ExitCode);
         Assert.True(File.Exists(Path.Combine(node.DataDirectory, ".kafka_cleanshutdown")));
     }
 }

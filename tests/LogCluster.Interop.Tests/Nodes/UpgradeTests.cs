@@ -21,7 +21,7 @@ public sealed class UpgradeTests
                 address,
                 "test",
                 TimeProvider.System,
-                Wait.Patience
+                Wait.DefaultTimeout
             )
         )
         {
@@ -37,7 +37,7 @@ public sealed class UpgradeTests
                     },
                 ],
             };
-            (await client.SendAsync(lower, 1, Wait.Patience)).Dispose();
+            (await client.SendAsync(lower, 1, Wait.DefaultTimeout)).Dispose();
         }
 
         await QuorumText.Logctl(cluster, "topics", "create", "orders", "--config", "min.insync.replicas=3").OutputAsync();

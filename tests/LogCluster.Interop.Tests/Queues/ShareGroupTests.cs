@@ -25,7 +25,7 @@ public sealed class ShareGroupTests
             await BrokerCluster.InSyncAsync(node);
         }
 
-        var letters = await queue.DrainAsync(cluster.Bootstrap, values, 2 * Wait.Patience);
+        var letters = await queue.DrainAsync(cluster.Bootstrap, values, 2 * Wait.DefaultTimeout);
         Assert.Empty(QueueApplication.Violations(values, queue.Seen, letters, isOrdered: false).Select(text => text.Trim()).Take(5));
     }
 

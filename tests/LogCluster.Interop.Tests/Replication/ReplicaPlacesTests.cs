@@ -144,7 +144,10 @@ public sealed partial class ReplicaPlacesTests
             Assert.Equal(2, Directory.GetDirectories(second, $"{Topic}-*").Length);
             await broker.TerminateAsync();
             await broker.StartAgainAsync();
-            Assert.Equal(4, admin.GetMetadata(Topic, Wait.Patience).Topics.Single().Partitions.Count(partition => partition.Leader >= 0));
+            Assert.Equal(
+                4,
+                admin.GetMetadata(Topic, Wait.DefaultTimeout).Topics.Single().Partitions.Count(partition => partition.Leader >= 0)
+            );
         }
         finally
         {

@@ -47,7 +47,7 @@ internal sealed class CopiedTopic : IAsyncDisposable
             await RealTime.PassAsync(Pace);
         }
 
-        Assert.Equal(0, producer.Flush(Wait.Patience));
+        Assert.Equal(0, producer.Flush(Wait.DefaultTimeout));
     }
 
     public async Task StopSendingAsync()
@@ -73,7 +73,7 @@ internal sealed class CopiedTopic : IAsyncDisposable
         var ended = new HashSet<int>();
         while (countMin > 0 ? values.Sum(partition => partition.Count) < countMin : ended.Count < partitions)
         {
-            var read = consumer.Consume(Wait.Patience);
+            var read = consumer.Consume(Wait.DefaultTimeout);
             Assert.True(
                 read is not null,
                 $"{values.Sum(partition => partition.Count)} of {countMin} records of {topic} arrived. {otherwise?.Invoke()}"

@@ -49,14 +49,14 @@ internal sealed class StrictProducer : IAsyncDisposable
             ReconnectBackoffMaxMs = 200,
         };
         using var producer = new ProducerBuilder<Null, string>(config).SetLogHandler((_, _) => { }).SetErrorHandler((_, _) => { }).Build();
-        producer.InitTransactions(Wait.Patience);
+        producer.InitTransactions(Wait.DefaultTimeout);
         var number = 0;
         for (; !_stop.Token.WaitHandle.WaitOne(Pace); number++)
         {
             producer.BeginTransaction();
             for (var partition = 0; partition < Partitions; partition++)
                 producer.Produce(new TopicPartition(Name, partition), new() { Value = number.ToString(CultureInfo.InvariantCulture) });
-            producer.CommitTransaction(Wait.Patience);
+            producer.CommitTransaction(Wait.DefaultTimeout);
             _nextCommit?.TrySetResult();
         }
 
@@ -81,7 +81,7 @@ internal sealed class StrictProducer : IAsyncDisposable
         var next = new int[Partitions];
         while (next.Min() < count)
         {
-            var read = consumer.Consume(Wait.Patience);
+            var read = consumer.Consume(Wait.DefaultTimeout);
             Assert.NotNull(read);
             Assert.Equal(next[read.Partition]++, int.Parse(Encoding.UTF8.GetString(read.Message.Value), CultureInfo.InvariantCulture));
         }

@@ -97,14 +97,14 @@ internal sealed class AmqpLoad(string[] uris) : IAsyncDisposable
     {
         string[] queues = withTargets ? [.. _flowing, Near, Far] : [.. _flowing];
         foreach (var (queue, before) in queues.ToDictionary(queue => queue, Ledger.SettledCountOf))
-            await Wait.UntilAsync(() => Ledger.SettledCountOf(queue) > before + 10, Describe, Wait.LongPatience, $"messages of {queue}");
+            await Wait.UntilAsync(() => Ledger.SettledCountOf(queue) > before + 10, Describe, Wait.LongTimeout, $"messages of {queue}");
     }
 
     /// <summary>Completes when both targets have got all that they are owed now.</summary>
     public Task WaitForTargetsAsync()
     {
         var owed = Ledger.MissingIn(Near, Far);
-        return Wait.UntilAsync(() => Rest() is [], () => $"{string.Join('\n', Rest().Take(10))}\n{Describe()}", Wait.LongPatience);
+        return Wait.UntilAsync(() => Rest() is [], () => $"{string.Join('\n', Rest().Take(10))}\n{Describe()}", Wait.LongTimeout);
 
         string[] Rest() => [.. Ledger.Missing.Intersect(owed)];
     }
@@ -115,7 +115,7 @@ internal sealed class AmqpLoad(string[] uris) : IAsyncDisposable
         _isDraining = true;
         await Task.WhenAll(_publishers);
         _consumers.Add(ConsumeAsync(Waiting, firstNode: 0));
-        await Wait.IsReachedAsync(() => Task.FromResult(Ledger.Missing is []), 2 * Wait.Patience);
+        await Wait.IsReachedAsync(() => Task.FromResult(Ledger.Missing is []), 2 * Wait.DefaultTimeout);
         await using var client = await AmqpClient.ConnectAsync(uris[0]);
         foreach (var queue in _queues)
             await Wait.UntilAsync(async () => await client.Channel.MessageCountAsync(queue) == 0, Describe, goal: $"the end of {queue}");

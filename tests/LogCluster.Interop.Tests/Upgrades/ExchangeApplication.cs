@@ -131,7 +131,7 @@ internal sealed class ExchangeApplication : IAsyncDisposable
         using var consumer = StockClient.Consumer(_bootstrap, target);
         var arrivals = new List<(string Id, long AtMs)>();
         var awaited = lastIds.ToHashSet();
-        while (awaited.Count > 0 && consumer.Consume(Wait.LongPatience)?.Message is { } message)
+        while (awaited.Count > 0 && consumer.Consume(Wait.LongTimeout)?.Message is { } message)
         {
             var id = Encoding.UTF8.GetString(message.Key);
             Assert.Equal(ValueOf(id), Encoding.UTF8.GetString(message.Value));

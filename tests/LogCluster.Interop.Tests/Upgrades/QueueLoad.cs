@@ -41,7 +41,7 @@ internal sealed class QueueLoad : IAsyncDisposable
     {
         _isOver = true;
         await _producing;
-        var letters = await _queue.DrainAsync(_bootstrap, _jobs, Wait.LongPatience);
+        var letters = await _queue.DrainAsync(_bootstrap, _jobs, Wait.LongTimeout);
         Assert.Empty(QueueApplication.Violations(_jobs, _queue.Seen, letters, isOrdered: false).Take(10));
         return _jobs.Count;
     }

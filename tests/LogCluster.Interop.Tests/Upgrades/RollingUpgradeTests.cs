@@ -193,7 +193,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
 
     internal static async Task<string> OldNodeAsync(string commit)
     {
-        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node"), commit) { TimeLimit = 3 * Wait.LongPatience };
+        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node"), commit) { TimeLimit = 3 * Wait.LongTimeout };
         return (await build.OutputAsync()).Trim();
     }
 
@@ -217,7 +217,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
         foreach (var topic in OnFourthNode)
         {
             var before = await EndOffsetAsync(bootstrap, topic);
-            await Wait.ForAsync(() => EndOffsetAsync(bootstrap, topic), end => end > before, Wait.LongPatience, $"a shipment to {topic}");
+            await Wait.ForAsync(() => EndOffsetAsync(bootstrap, topic), end => end > before, Wait.LongTimeout, $"a shipment to {topic}");
         }
     }
 

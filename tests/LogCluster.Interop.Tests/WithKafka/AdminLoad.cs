@@ -82,7 +82,7 @@ internal sealed class AdminLoad(int seed)
     {
         using var admin = StockClient.Admin(node);
         var topics = admin
-            .GetMetadata(Wait.Patience)
+            .GetMetadata(Wait.DefaultTimeout)
             .Topics.Where(topic => !topic.Topic.StartsWith("__", StringComparison.Ordinal))
             .OrderBy(topic => topic.Topic, StringComparer.Ordinal)
             .ToList();

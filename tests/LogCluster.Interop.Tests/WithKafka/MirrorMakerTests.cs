@@ -117,8 +117,8 @@ public sealed class MirrorMakerTests : IDisposable
         using (var admin = StockClient.Admin(target))
         {
             await Wait.UntilAsync(
-                () => admin.GetMetadata(Wait.Patience).Topics.Exists(topic => topic.Topic == copy),
-                patience: Wait.LongPatience
+                () => admin.GetMetadata(Wait.DefaultTimeout).Topics.Exists(topic => topic.Topic == copy),
+                timeout: Wait.LongTimeout
             );
         }
 
@@ -138,7 +138,7 @@ public sealed class MirrorMakerTests : IDisposable
         [
             .. Enumerable
                 .Range(0, Records)
-                .Select(_ => consumer.Consume(Wait.LongPatience).Message)
+                .Select(_ => consumer.Consume(Wait.LongTimeout).Message)
                 .Select(record =>
                     $"{Convert.ToHexString(record.Key)} {Convert.ToHexString(record.Value)} {record.Timestamp.UnixTimestampMs}"
                 ),

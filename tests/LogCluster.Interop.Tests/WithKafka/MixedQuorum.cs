@@ -69,7 +69,7 @@ internal sealed class MixedQuorum(int seed, params QuorumMember[] members)
                 states = await Task.WhenAll(members.Select(member => AdminLoad.DescribeAsync(member.Bootstrap)));
                 return states.All(state => state.SequenceEqual(states[0]));
             },
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         Assert.All(states, state => Assert.Equal(states[0], state));
         Assert.NotEmpty(_load.Expected);

@@ -15,7 +15,7 @@ public sealed class EventLoopTests
     private static async Task EchoAsync(IFrameChannel channel, byte value)
     {
         await channel.SendAsync(TestServer.FrameOf([value]));
-        using var echo = await channel.ReceiveAsync().AsTask().WaitAsync(Wait.Patience);
+        using var echo = await channel.ReceiveAsync().AsTask().WaitAsync(Wait.DefaultTimeout);
         Assert.Equal([value], echo!.Span.ToArray());
     }
 
@@ -27,7 +27,7 @@ public sealed class EventLoopTests
         [
             .. Enumerable
                 .Range(0, Environment.ProcessorCount + 20)
-                .Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Wait.Patience)))),
+                .Select(_ => _network.RunOnLoopAsync(() => Task.FromResult(disk.Wait(2 * Wait.DefaultTimeout)))),
         ];
         await using var server = new TestServer();
         using var channel = await server.ConnectAsync();
@@ -45,7 +45,7 @@ public sealed class EventLoopTests
             for (var i = 0; i < 3; i++)
             {
                 var queued = _network.RunOnLoopAsync(() => Task.CompletedTask);
-                Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Wait.Patience));
+                Assert.True(SpinWait.SpinUntil(() => queued.IsCompleted, Wait.DefaultTimeout));
             }
 
             return Task.CompletedTask;
@@ -54,7 +54,7 @@ public sealed class EventLoopTests
     [Fact]
     public async Task Work_that_never_ends_does_not_keep_the_loop_from_its_sockets()
     {
-        using var stop = new CancellationTokenSource(2 * Wait.Patience);
+        using var stop = new CancellationTokenSource(2 * Wait.DefaultTimeout);
         var busy = Task.WhenAll(
             Enumerable
                 .Range(0, 1_000)
@@ -120,7 +120,7 @@ public sealed class EventLoopTests
 
         await other.SendAsync(new byte[] { 0, 0, 0, 1, 1 });
         var slowCountWhenSent = Volatile.Read(ref slowCount);
-        await other.ReceiveAsync(new byte[5]).WaitAsync(Wait.Patience);
+        await other.ReceiveAsync(new byte[5]).WaitAsync(Wait.DefaultTimeout);
         // In the order of their arrival, each slow client would have had a turn.
         Assert.InRange(Volatile.Read(ref slowCountWhenServed), 1, slowCountWhenSent + Environment.ProcessorCount + (Clients / 2));
         Array.ForEach(slow, client => client.Dispose());
@@ -129,7 +129,7 @@ public sealed class EventLoopTests
     [Fact]
     public async Task Controllers_are_served_while_the_loop_of_clients_is_far_behind()
     {
-        using var stop = new CancellationTokenSource(2 * Wait.Patience);
+        using var stop = new CancellationTokenSource(2 * Wait.DefaultTimeout);
         var started = 0;
         // More than the loop ever gets threads for.
         var busy = Task.WhenAll(
@@ -150,7 +150,7 @@ public sealed class EventLoopTests
         using var controller = (await listener.AcceptAsync())!;
         var receiving = network.RunOnLoopAsync(async () => (await controller.ReceiveAsync())!.Dispose());
         await client.SendAsync(TestServer.FrameOf([1]));
-        await receiving.WaitAsync(Wait.Patience);
+        await receiving.WaitAsync(Wait.DefaultTimeout);
         await stop.CancelAsync();
         await busy;
     }
@@ -195,7 +195,7 @@ public sealed class EventLoopTests
             Assert.Equal((byte)i, frame!.Span[0]);
         }
 
-        Assert.Null(await channel.ReceiveAsync().AsTask().WaitAsync(Wait.Patience));
+        Assert.Null(await channel.ReceiveAsync().AsTask().WaitAsync(Wait.DefaultTimeout));
     }
 
     [Fact]
@@ -215,7 +215,7 @@ public sealed class EventLoopTests
         await using var server = new TestServer { Handler = bytes => Task.FromResult(bytes[0] == 0 ? null : TestServer.FrameOf(bytes)) };
         using var client = await server.ConnectSocketAsync();
         await client.SendAsync(new byte[] { 0, 0, 0, 1, 7, 0, 0, 0, 1, 0 });
-        Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Wait.Patience));
+        Assert.Equal(5, await client.ReceiveAsync(new byte[10]).WaitAsync(Wait.DefaultTimeout));
     }
 
     [Fact]
@@ -233,7 +233,7 @@ public sealed class EventLoopTests
             await Wait.UntilAsync(() => budget.IsExhausted);
 
             channel.Overdraw(true);
-            using (await receiving.WaitAsync(Wait.Patience))
+            using (await receiving.WaitAsync(Wait.DefaultTimeout))
                 Assert.Equal(209_000, budget.UsedBytes);
             channel.Overdraw(false);
         }

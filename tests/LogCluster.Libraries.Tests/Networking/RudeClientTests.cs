@@ -58,7 +58,7 @@ public sealed class RudeClientTests
         };
         await BeginFrameAsync(socket, size: 10, sentBytes: 10);
         // The count is also 0 before the server accepts the connection.
-        await Wait.UntilAsync(() => region.TimesLent > 0 && server.ConnectionCount == 0, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => region.TimesLent > 0 && server.ConnectionCount == 0, timeout: ReactionTimeMax);
         Assert.Equal(1, region.TimesLent);
         Assert.Empty(server.Failures);
         await AssertServesAsync(server);
@@ -76,11 +76,11 @@ public sealed class RudeClientTests
             await BeginFrameAsync(sockets[^1], LargeFrameBytes);
         }
 
-        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 0, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 0, timeout: ReactionTimeMax);
         await AssertServesAsync(server);
         Assert.True(limits.RequestBudget.UsedBytes < 2 * 1024 * 1024);
         sockets.ForEach(socket => socket.Dispose());
-        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes == 0, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes == 0, timeout: ReactionTimeMax);
     }
 
     [Fact]
@@ -94,7 +94,7 @@ public sealed class RudeClientTests
         await using var server = new TestServer(limits);
         using var first = await server.ConnectSocketAsync();
         await BeginFrameAsync(first, LargeFrameBytes, sentBytes: 131_072);
-        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000, timeout: ReactionTimeMax);
         using var polite = await server.ConnectAsync();
         await polite.SendAsync(TestServer.FrameOf(new byte[PoliteFrameBytes]));
         using var answer = await polite.ReceiveAsync().AsTask().WaitAsync(ReactionTimeMax);
@@ -113,7 +113,7 @@ public sealed class RudeClientTests
         await using var server = new TestServer(limits);
         using var slow = await server.ConnectSocketAsync();
         await BeginFrameAsync(slow, LargeFrameBytes, sentBytes: 131_072);
-        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => limits.RequestBudget.UsedBytes > 1_000_000, timeout: ReactionTimeMax);
         var served = AssertServesAsync(server);
         while (!served.IsCompleted)
         {
@@ -131,7 +131,7 @@ public sealed class RudeClientTests
         await using var server = new TestServer(new ConnectionLimits { RequestBudget = budget });
         using var large = await server.ConnectSocketAsync();
         await BeginFrameAsync(large, LargeFrameBytes, sentBytes: 131_072);
-        await Wait.UntilAsync(() => budget.UsedBytes > 1_000_000, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => budget.UsedBytes > 1_000_000, timeout: ReactionTimeMax);
         await AssertServesAsync(server);
         Assert.Empty(server.LogLines);
         Assert.Equal(0, budget.Spare.UsedBytes);
@@ -156,7 +156,7 @@ public sealed class RudeClientTests
             using (var gone = await server.ConnectSocketAsync())
             {
                 await BeginFrameAsync(gone, size: 10, sentBytes: 10);
-                await Wait.UntilAsync(() => server.StartedCount == 1, patience: ReactionTimeMax);
+                await Wait.UntilAsync(() => server.StartedCount == 1, timeout: ReactionTimeMax);
             }
 
             await Wait.UntilAsync(
@@ -166,7 +166,7 @@ public sealed class RudeClientTests
                     next.Client.Send(new byte[Frame.SizeFieldBytes], SocketFlags.None, out _);
                     return server.StartedCount > 1;
                 },
-                patience: ReactionTimeMax
+                timeout: ReactionTimeMax
             );
         }
         finally
@@ -194,10 +194,10 @@ public sealed class RudeClientTests
             await BeginFrameAsync(sockets[^1], size: 10, sentBytes: 10);
         }
 
-        await Wait.UntilAsync(() => limits.ResponseBudget.AwaitedBytes > 0, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => limits.ResponseBudget.AwaitedBytes > 0, timeout: ReactionTimeMax);
         await AssertServesAsync(server);
         sockets.ForEach(socket => socket.Dispose());
-        await Wait.UntilAsync(() => limits.ResponseBudget.UsedBytes == 0, patience: ReactionTimeMax);
+        await Wait.UntilAsync(() => limits.ResponseBudget.UsedBytes == 0, timeout: ReactionTimeMax);
         Assert.Empty(server.Failures);
     }
 
@@ -209,7 +209,7 @@ public sealed class RudeClientTests
         await BeginFrameAsync(socket, size: 1_000, sentBytes: 500);
         await Wait.UntilAsync(
             () => server.StartedCount == 0 && server.LogLines.Any() && server.ConnectionCount == 0,
-            patience: ReactionTimeMax
+            timeout: ReactionTimeMax
         );
         Assert.Contains("stopped arriving", Assert.Single(server.LogLines), StringComparison.Ordinal);
     }

@@ -27,13 +27,13 @@ public sealed class FormatTests
             ($"{{'allOf':[{string.Join(',', patterns)}]}}", "\"x\""),
         ];
         Assert.All(hostile, one =>
-            Assert.Throws<TooCostlyException>(() => Quoted("JSON", one.Schema).Validate(Encoding.UTF8.GetBytes(one.Value), new()))
+            Assert.Throws<WorkLimitException>(() => Quoted("JSON", one.Schema).Validate(Encoding.UTF8.GetBytes(one.Value), new()))
         );
 
-        var effort = new WorkBudget();
+        var workBudget = new WorkBudget();
         Quoted("AVRO", $"{{'type':'record','name':'R','fields':[{{'name':'{new string('a', 400)}','type':'null'}}]}}")
-            .Validate(default, effort);
-        Assert.InRange(effort.StepsSpent, 1, 100);
+            .Validate(default, workBudget);
+        Assert.InRange(workBudget.StepsSpent, 1, 100);
     }
 
     [Theory]

@@ -22,7 +22,7 @@ public sealed class KafkaMetadataLogTests
         {
             var topic = image.FindTopic(reported.GetProperty("topic").GetString()!)!;
             Assert.Equal(reported.GetProperty("topicId").GetString(), topic.Id.ToString());
-            Assert.Equal(reported.GetProperty("internal").GetBoolean(), InternalTopic.IsInternalName(topic.Name));
+            Assert.Equal(reported.GetProperty("internal").GetBoolean(), SystemTopic.IsInternalName(topic.Name));
             var partition = topic.Partitions[reported.GetProperty("partition").GetInt32()];
             Assert.Equal(
                 reported.GetProperty("replicas").EnumerateArray().Select(id => id.GetInt32()),

@@ -9,14 +9,21 @@ namespace LogCluster.Replication.Tests.InSync;
 /// </summary>
 internal sealed class ReplicaCluster : IDisposable
 {
-    public ReplicaCluster(int minInSyncReplicas = 1, InSyncFailpoints? rules = null, int seed = 0)
+    public ReplicaCluster(int minInSyncReplicas = 1, InSyncFailpoints? failpoints = null, int seed = 0)
     {
         NodeId[] ids = [new(1), new(2), new(3)];
         Controller = new ReferenceController(ids);
         var settings = PartitionSettings.Default with { MinInSyncReplicas = minInSyncReplicas };
         Nodes =
         [
-            .. ids.Select(id => new ReplicaNode(id, Controller, Time, settings, rules ?? InSyncFailpoints.Right, (seed * 10) + id.Value)),
+            .. ids.Select(id => new ReplicaNode(
+                id,
+                Controller,
+                Time,
+                settings,
+                failpoints ?? InSyncFailpoints.None,
+                (seed * 10) + id.Value
+            )),
         ];
     }
 

@@ -30,7 +30,7 @@ internal sealed class ReplicaNode : IDisposable
         ReferenceController controller,
         FakeTimeProvider time,
         PartitionSettings settings,
-        InSyncFailpoints rules,
+        InSyncFailpoints failpoints,
         int diskSeed = 0
     )
     {
@@ -41,7 +41,7 @@ internal sealed class ReplicaNode : IDisposable
         _disk = NewDisk(diskSeed);
         _context = new ReplicationContext(id, time, controller)
         {
-            Rules = rules,
+            Failpoints = failpoints,
             ReplicaLagMsMax = 30_000,
             Proposed = _ => { },
             Interleave = RunBeforeRead,

@@ -25,7 +25,7 @@ public sealed class ClosingTests
         foreach (var key in new[] { ApiKey.Fetch, ApiKey.Fetch, ApiKey.Produce, ApiKey.Metadata })
             await stream.WriteAsync((byte[])[0, 0, 0, 16, 0, (byte)key, .. new byte[14]]);
         client.Client.Shutdown(SocketShutdown.Send);
-        await stream.CopyToAsync(Stream.Null).WaitAsync(Wait.Patience);
+        await stream.CopyToAsync(Stream.Null).WaitAsync(Wait.DefaultTimeout);
         await server.StopAsync();
         Assert.Equal([ApiKey.Fetch, ApiKey.Produce], processor.Started);
     }

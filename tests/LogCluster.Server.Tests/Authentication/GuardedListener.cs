@@ -74,14 +74,14 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public static async Task<string> AskAsync(BrokerClient client)
     {
-        using var response = await client.SendAsync(new DescribeClusterRequest(), 0, Wait.Patience).WaitAsync(Wait.Patience);
+        using var response = await client.SendAsync(new DescribeClusterRequest(), 0, Wait.DefaultTimeout).WaitAsync(Wait.DefaultTimeout);
         return response.Body.ClusterId;
     }
 
     public Task<BrokerClient> ConnectAsync(params string[] lines) =>
         BrokerClient
-            .ConnectAsync(ClientSecurity.Of(Settings(lines), Time).Over(Network), Address, "test", Time, Wait.Patience)
-            .WaitAsync(Wait.Patience);
+            .ConnectAsync(ClientSecurity.Of(Settings(lines), Time).Over(Network), Address, "test", Time, Wait.DefaultTimeout)
+            .WaitAsync(Wait.DefaultTimeout);
 
     /// <summary>The caller that the listener sees, or the sentence that the client gets.</summary>
     public async Task<string> TryAsync(params string[] lines)
@@ -97,7 +97,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
         }
     }
 
-    public Task<string> NextRefusalAsync() => _refusals.Reader.ReadAsync().AsTask().WaitAsync(Wait.Patience);
+    public Task<string> NextRefusalAsync() => _refusals.Reader.ReadAsync().AsTask().WaitAsync(Wait.DefaultTimeout);
 
     public ScramCredential? FindUser(string name, ScramMechanism mechanism) =>
         name.StartsWith('a') ? ScramCredential.Of(mechanism, mechanism.SaltPassword(Password, Salt, 4096), Salt, 4096) : null;
@@ -125,7 +125,7 @@ internal sealed class GuardedListener : IRequestProcessor, IScramAccounts, IAsyn
 
     public async ValueTask DisposeAsync()
     {
-        await _server.StopAsync().WaitAsync(Wait.Patience);
+        await _server.StopAsync().WaitAsync(Wait.DefaultTimeout);
         Assert.Null(_failure);
         Assert.Equal(0, LoginBudget.UsedBytes);
     }

@@ -29,7 +29,7 @@ public sealed class NeighbourTests
         await node.StartAgainAsync();
         using var client = await SecuredNodeTests.ConnectAsync(node.Bootstrap);
         var request = new DescribeConfigsRequest { Resources = [new() { ResourceType = 4, ResourceName = "1" }], IncludeSynonyms = true };
-        using var response = await client.SendAsync(request, 4, Wait.Patience);
+        using var response = await client.SendAsync(request, 4, Wait.DefaultTimeout);
         var described = response.Body.Results[0].Configs.Single(config => config.Name == "logcluster.otlp.endpoint");
         await Wait.UntilAsync(() => node.Lines.Any(line => line.Contains("Could not send metrics", StringComparison.Ordinal)));
         foreach (

@@ -89,14 +89,17 @@ public sealed class OAuthTests : IDisposable
             "sasl.oauthbearer.client.credentials.client.secret=b",
             "sasl.oauthbearer.scope=all",
         ]);
-        var asked = await provider.GetContextAsync().WaitAsync(Wait.Patience);
+        var asked = await provider.GetContextAsync().WaitAsync(Wait.DefaultTimeout);
         using var form = new StreamReader(asked.Request.InputStream);
         Assert.Equal(
             ("Basic YTpi", "grant_type=client_credentials&scope=all"),
             (asked.Request.Headers["Authorization"], await form.ReadToEndAsync())
         );
         asked.Response.Close(Encoding.UTF8.GetBytes($$"""{"access_token":"{{_ca.Token()}}","expires_in":60}"""), willBlock: true);
-        (await provider.GetContextAsync().WaitAsync(Wait.Patience)).Response.Close(Encoding.UTF8.GetBytes(_ca.KeySet), willBlock: true);
+        (await provider.GetContextAsync().WaitAsync(Wait.DefaultTimeout)).Response.Close(
+            Encoding.UTF8.GetBytes(_ca.KeySet),
+            willBlock: true
+        );
         Assert.Equal("User:alice", await login);
     }
 
@@ -109,12 +112,12 @@ public sealed class OAuthTests : IDisposable
         await using var server = Listen($"sasl.oauthbearer.jwks.endpoint.url={url}");
         var keys = Encoding.UTF8.GetBytes(_ca.KeySet);
         var first = ShowAsync(server, _ca.Token());
-        (await provider.GetContextAsync().WaitAsync(Wait.Patience)).Response.Close(keys, willBlock: true);
+        (await provider.GetContextAsync().WaitAsync(Wait.DefaultTimeout)).Response.Close(keys, willBlock: true);
         Assert.Equal("User:alice", await first);
         server.Time.Advance(TimeSpan.FromSeconds(5));
         using var forger = new TestAuthority();
         var stranger = ShowAsync(server, forger.Token(keyId: "unknown"));
-        var hanging = await provider.GetContextAsync().WaitAsync(Wait.Patience);
+        var hanging = await provider.GetContextAsync().WaitAsync(Wait.DefaultTimeout);
         Assert.Equal("User:alice", await ShowAsync(server, _ca.Token()));
         hanging.Response.Close(keys, willBlock: true);
         // Had alice waited for the end of the reading, the reason would be its timeout.

@@ -33,13 +33,13 @@ public sealed class SaslTests : IAsyncLifetime
 
     private static async Task<ErrorCode> SayAsync(BrokerClient client, string mechanism, string message)
     {
-        using var offer = await client.SendAsync(new SaslHandshakeRequest { Mechanism = mechanism }, 1, Wait.Patience);
+        using var offer = await client.SendAsync(new SaslHandshakeRequest { Mechanism = mechanism }, 1, Wait.DefaultTimeout);
         if (offer.Body.ErrorCode != ErrorCode.None)
             return offer.Body.ErrorCode;
         using var response = await client.SendAsync(
             new SaslAuthenticateRequest { AuthBytes = Encoding.UTF8.GetBytes(message) },
             2,
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         return response.Body.ErrorCode;
     }
@@ -100,7 +100,7 @@ public sealed class SaslTests : IAsyncLifetime
     {
         using var client = await Server.ConnectAsync();
         Assert.Equal(ErrorCode.SaslAuthenticationFailed, await SayAsync(client, mechanism, message));
-        await client.Closed.WaitAsync(Wait.Patience);
+        await client.Closed.WaitAsync(Wait.DefaultTimeout);
     }
 
     [Theory]
@@ -149,7 +149,7 @@ public sealed class SaslTests : IAsyncLifetime
         strangers.ForEach(stranger => stranger.Dispose());
 
         static async Task AssertClosedAsync(TcpClient client) =>
-            Assert.Equal(0, await client.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(Wait.Patience));
+            Assert.Equal(0, await client.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(Wait.DefaultTimeout));
     }
 
     [Fact]

@@ -25,7 +25,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
             new PeerAddress("127.0.0.1", IPEndPoint.Parse(address).Port),
             "test",
             TimeProvider.System,
-            Wait.Patience
+            Wait.DefaultTimeout
         );
 
     [Theory]
@@ -137,7 +137,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     {
         using var owner = await ConnectAsync(node.Ssl, ByCertificate);
         var request = new CreateDelegationTokenRequest { MaxLifetimeMs = -1 };
-        using var token = await owner.SendAsync(request, 2, Wait.Patience);
+        using var token = await owner.SendAsync(request, 2, Wait.DefaultTimeout);
         var password = Convert.ToBase64String(token.Body.Hmac.Span);
         string[] login =
         [
@@ -146,7 +146,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         ];
         await node.Logctl(node.Sasl, login, "topics", "create", "delegated").OutputAsync();
         using var bearer = await ConnectAsync(node.Sasl, login);
-        using var further = await bearer.SendAsync(request, 2, Wait.Patience);
+        using var further = await bearer.SendAsync(request, 2, Wait.DefaultTimeout);
         Assert.Equal(Core.ErrorCode.DelegationTokenRequestNotAllowed, further.Body.ErrorCode);
     }
 
@@ -159,14 +159,14 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         using var token = await admin.SendAsync(
             new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = kind },
             3,
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         var create = node.Logctl(node.Ssl, ByCertificate, kind, "create", kind, "--generate");
         Assert.Contains("still owns", (await create.TryAsync()).Errors, StringComparison.Ordinal);
         using var expired = await admin.SendAsync(
             new ExpireDelegationTokenRequest { Hmac = token.Body.Hmac, ExpiryTimePeriodMs = -1 },
             2,
-            Wait.Patience
+            Wait.DefaultTimeout
         );
         await create.OutputAsync();
     }
@@ -258,11 +258,11 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         var closed = silent.GetStream().ReadAsync(new byte[1]).AsTask().WaitAsync(TimeSpan.FromSeconds(9.9));
         using var large = await ConnectAsync(node.Sasl, ByCertificate);
         await Assert.ThrowsAsync<IOException>(() =>
-            large.SendAsync(new SaslHandshakeRequest { Mechanism = new string('x', 5_000) }, 1, Wait.Patience)
+            large.SendAsync(new SaslHandshakeRequest { Mechanism = new string('x', 5_000) }, 1, Wait.DefaultTimeout)
         );
         using var wrong = await ConnectAsync(node.Sasl, ByCertificate);
         var clock = Stopwatch.StartNew();
-        using var refusal = await wrong.SendAsync(new SaslHandshakeRequest { Mechanism = "GSSAPI" }, 1, Wait.Patience);
+        using var refusal = await wrong.SendAsync(new SaslHandshakeRequest { Mechanism = "GSSAPI" }, 1, Wait.DefaultTimeout);
         Assert.True(clock.ElapsedMilliseconds >= 280);
         Assert.Equal(0, await closed);
     }
@@ -285,13 +285,13 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
 
         async Task AlterAsync(AlterUserScramCredentialsRequest request)
         {
-            using var response = await admin.SendAsync(request, 0, Wait.Patience);
+            using var response = await admin.SendAsync(request, 0, Wait.DefaultTimeout);
             await Wait.UntilAsync(async () =>
             {
                 using var known = await admin.SendAsync(
                     new DescribeUserScramCredentialsRequest { Users = [new() { Name = "dave" }] },
                     0,
-                    Wait.Patience
+                    Wait.DefaultTimeout
                 );
                 return known.Body.Results[0].CredentialInfos.Count == request.Upsertions.Count;
             });

@@ -5,7 +5,7 @@ using LogCluster.Simulation.Queues;
 namespace LogCluster.Simulation.Amqp;
 
 /// <summary>A program behind a load balancer: each of its connections goes to any node.</summary>
-internal abstract class AmqpActor(ClusterWorkload workload, string name) : PatientClient(workload, name)
+internal abstract class AmqpActor(ClusterWorkload workload, string name) : RetryingClient(workload, name)
 {
     /// <summary>After the faults, anything that a client waits for must happen within this time.</summary>
     protected static readonly TimeSpan ProgressMax = TimeSpan.FromSeconds(40);

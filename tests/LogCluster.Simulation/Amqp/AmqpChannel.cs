@@ -96,10 +96,10 @@ internal sealed class AmqpChannel(AmqpClient client, int number)
         await NextAsync(TimeSpan.FromMinutes(1)) ?? throw new TimeoutException($"Channel {number} got nothing for a minute.");
 
     /// <summary>Null if nothing comes in this time.</summary>
-    public async Task<Method?> NextAsync(TimeSpan patience)
+    public async Task<Method?> NextAsync(TimeSpan timeout)
     {
         if (Pushes.Count == 0 && End is null)
-            await Task.WhenAny((_pushed = new()).Task, Task.Delay(patience, client.Time));
+            await Task.WhenAny((_pushed = new()).Task, Task.Delay(timeout, client.Time));
         return Pushes.TryDequeue(out var push) || End is null ? push : throw End;
     }
 

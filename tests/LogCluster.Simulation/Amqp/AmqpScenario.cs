@@ -46,7 +46,7 @@ public static class AmqpScenario
         NodeProbe probe = mistake switch
         {
             null => new(),
-            LeaseBug => new() { Replication = context => context with { Rules = new RenewsOnArrival() } },
+            LeaseBug => new() { Replication = context => context with { Failpoints = new RenewsOnArrival() } },
             _ => new() { Amqp = Failpoints[mistake] },
         };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims, clocksJump: true);

@@ -14,7 +14,7 @@ internal sealed class DeposedLeaderCheck(ClusterWorkload workload, string queue)
 
     protected override async Task RunAsync()
     {
-        var leader = Cluster.Truth.Newest.Topics[InternalTopic.AmqpTopology.Name].Partitions[0].Leader.Value;
+        var leader = Cluster.Truth.Newest.Topics[SystemTopic.AmqpTopology.Name].Partitions[0].Leader.Value;
         var others = Cluster.Ids.Where(id => id != leader).ToList();
         await TryAsync(deposed => TryAsync(majority => CheckAsync(deposed, majority), others[0]), leader);
         World.Links.OpenAll();

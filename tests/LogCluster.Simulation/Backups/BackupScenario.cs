@@ -32,14 +32,14 @@ public static class BackupScenario
             new SimulatedWorld(seed) { KeepTrace = keepTrace },
             new SimulatedWorld(seed + 1_000_000) { KeepTrace = keepTrace }
         );
-        var (rules, ledger) = (mistake is null ? BackupFailpoints.Right : All[mistake], new BackupLedger());
+        var (failpoints, ledger) = (mistake is null ? BackupFailpoints.None : All[mistake], new BackupLedger());
         var violation = SimulationResult.ViolationOf(seed, () =>
         {
-            BackUp(ClusterIn(source, rules), ledger);
+            BackUp(ClusterIn(source, failpoints), ledger);
             foreach (var (key, bytes) in source.Bucket.Objects)
                 target.Bucket.Objects[key] = bytes;
             target.RunFor(source.Now);
-            Restore(ClusterIn(target, rules), ledger);
+            Restore(ClusterIn(target, failpoints), ledger);
             if (source.Bucket.Objects.Keys.FirstOrDefault(key => !target.Bucket.Objects.ContainsKey(key)) is { } deleted)
                 throw target.Fail($"the restored cluster has deleted {deleted} of its source");
         });
@@ -57,11 +57,11 @@ public static class BackupScenario
     /// <summary>
     /// Both clusters have the same cluster id and the same address for their backups. No clock jumps: a point has a time.
     /// </summary>
-    private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupFailpoints rules)
+    private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupFailpoints failpoints)
     {
         var workload = MessageScenario.Create(
             world,
-            new() { Backup = rules },
+            new() { Backup = failpoints },
             topics: [],
             excluded: [ClusterFault.ClockJump],
             ("amqp.listeners", $"PLAINTEXT://:{AmqpClient.Port}"),

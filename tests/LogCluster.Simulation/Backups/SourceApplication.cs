@@ -81,7 +81,7 @@ internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger l
     }
 
     /// <summary>After any error it begins again as a new instance, which may copy an event twice.</summary>
-    private sealed class Copier(ClusterWorkload workload, BackupLedger ledger) : PatientClient(workload, BackupLedger.Group)
+    private sealed class Copier(ClusterWorkload workload, BackupLedger ledger) : RetryingClient(workload, BackupLedger.Group)
     {
         private int _next;
 

@@ -21,15 +21,15 @@ public static class TieringScenario
     /// <summary>A mistake has a plan in which it has consequences, or else runs in the seeds with transactions.</summary>
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
-        ["counts-unfinished-copies"] = OfRules(new CountsUnfinishedCopies()).Under(ClusterFault.BucketTrouble),
-        ["ignores-the-epochs-of-segments"] = OfRules(new IgnoresEpochs()) with { Plan = ClusterPlan.WithUncleanElections },
+        ["counts-unfinished-copies"] = OfFailpoints(new CountsUnfinishedCopies()).Under(ClusterFault.BucketTrouble),
+        ["ignores-the-epochs-of-segments"] = OfFailpoints(new IgnoresEpochs()) with { Plan = ClusterPlan.WithUncleanElections },
         ["list-of-segments-not-flushed"] = new()
         {
             OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, IsListOfSegments)),
             Plan = random => ClusterPlan.WithJournal(random) with { Faults = [ClusterFault.PowerLossOfAll] },
         },
-        ["misses-aborts-in-later-segments"] = OfRules(new SeeksAbortsInOneSegment()),
-        ["sweeps-before-the-puts-have-ended"] = OfRules(new SweepsAtOnce()).Under(ClusterFault.BucketTrouble),
+        ["misses-aborts-in-later-segments"] = OfFailpoints(new SeeksAbortsInOneSegment()),
+        ["sweeps-before-the-puts-have-ended"] = OfFailpoints(new SweepsAtOnce()).Under(ClusterFault.BucketTrouble),
     };
 
     public static IEnumerable<string> Mistakes => All.Keys;
@@ -47,7 +47,7 @@ public static class TieringScenario
             ? TransactionScenario.Run(seed, PlanTransactions, mistake, ReferenceEquals(mistake, ClusterMistake.None), keepTrace)
             : ClusterScenario.Run(seed, random => Tiered(plan(random), random), mistake, keepTrace);
 
-    private static bool IsListOfSegments(string path) => path.Contains(InternalTopic.RemoteLogMetadata.Name, StringComparison.Ordinal);
+    private static bool IsListOfSegments(string path) => path.Contains(SystemTopic.RemoteLogMetadata.Name, StringComparison.Ordinal);
 
     private static TransactionPlan PlanTransactions(Random random)
     {
@@ -84,7 +84,8 @@ public static class TieringScenario
             ],
         };
 
-    private static ClusterMistake OfRules(TieringFailpoints rules) => new() { Probe = _ => new NodeProbe { Tiering = rules } };
+    private static ClusterMistake OfFailpoints(TieringFailpoints failpoints) =>
+        new() { Probe = _ => new NodeProbe { Tiering = failpoints } };
 
     private sealed class CountsUnfinishedCopies : TieringFailpoints
     {

@@ -16,29 +16,31 @@ public static class ClusterMistakeList
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
         ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterMistake
-            .OfRules(new WaitsForNoReplica())
+            .OfFailpoints(new WaitsForNoReplica())
             .Under(ClusterFault.CutFromNodes),
         ["acknowledges-with-too-few-in-sync"] = ClusterMistake
-            .OfRules(new NeedsOneInSync())
+            .OfFailpoints(new NeedsOneInSync())
             .Under(ClusterFault.KillOne)
             .With(plan => plan.WithReplicas(2, minInSync: 2)),
-        ["takes-requests-of-any-leader-epoch"] = ClusterMistake.OfRules(new AcceptsAnyEpoch()),
-        ["high-watermark-of-who-is-not-in-sync"] = ClusterMistake.OfRules(new WaitsForReplicasOutOfSync()).Under(ClusterFault.CutFromNodes),
-        ["shrinks-before-the-answer"] = ClusterMistake.OfRules(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
+        ["takes-requests-of-any-leader-epoch"] = ClusterMistake.OfFailpoints(new AcceptsAnyEpoch()),
+        ["high-watermark-of-who-is-not-in-sync"] = ClusterMistake
+            .OfFailpoints(new WaitsForReplicasOutOfSync())
+            .Under(ClusterFault.CutFromNodes),
+        ["shrinks-before-the-answer"] = ClusterMistake.OfFailpoints(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
         ["joins-before-it-has-caught-up"] = ClusterMistake
-            .OfRules(new JoinsAtOnce())
+            .OfFailpoints(new JoinsAtOnce())
             .Under(ClusterFault.RollingRestart)
             .With(plan => plan with { MoreSettings = [("replica.fetch.max.bytes", "1")] }),
-        ["no-epoch-check-on-truncation"] = ClusterMistake.OfRules(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
-        ["truncates-nothing"] = ClusterMistake.OfRules(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
+        ["no-epoch-check-on-truncation"] = ClusterMistake.OfFailpoints(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
+        ["truncates-nothing"] = ClusterMistake.OfFailpoints(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
         ["follower-commits-all-that-it-has"] = ClusterMistake
-            .OfRules(new FollowerCommitsAll())
+            .OfFailpoints(new FollowerCommitsAll())
             .Under(ClusterFault.BadNetwork, ClusterFault.OneDirectionCut, ClusterFault.KillLeader)
             .With(plan => plan with { FaultCount = 8, Overlaps = true }),
         ["no-crc-check-of-old-segments"] = new ClusterMistake { OnDisk = () => new NoCrcCheckInRecovery(onlySealed: true) }.Under(
             ClusterFault.BitFlips
         ),
-        ["repairs-only-a-part-of-the-damage"] = ClusterMistake.OfRules(new RepairsNothing()).Under(ClusterFault.BitFlips),
+        ["repairs-only-a-part-of-the-damage"] = ClusterMistake.OfFailpoints(new RepairsNothing()).Under(ClusterFault.BitFlips),
         ["unclean-replica-elected"] = new ClusterMistake { Settings = [("unclean.leader.election.enable", "true")] }
             .Under(ClusterFault.DeathOfTheLastInSync)
             .With(plan => plan.WithReplicas(2, minInSync: 1)),
@@ -167,11 +169,11 @@ internal sealed record ClusterMistake
 {
     public static ClusterMistake None { get; } = new();
 
-    public static ClusterMistake OfRules(InSyncFailpoints rules) =>
-        new() { Probe = _ => new NodeProbe { Replication = context => context with { Rules = rules } } };
+    public static ClusterMistake OfFailpoints(InSyncFailpoints failpoints) =>
+        new() { Probe = _ => new NodeProbe { Replication = context => context with { Failpoints = failpoints } } };
 
-    public static ClusterMistake OfHost(HostFailpoints rules) =>
-        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostFailpoints = rules } } };
+    public static ClusterMistake OfHost(HostFailpoints failpoints) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostFailpoints = failpoints } } };
 
     /// <summary>Returns the probe for a node id.</summary>
     public Func<int, NodeProbe> Probe { get; init; } = _ => new NodeProbe();

@@ -131,7 +131,7 @@ public static class ConsumerScenario
         && owned.Max(set => set!.Count) - owned.Min(set => set!.Count) <= 1
         && owned.SelectMany(set => set!).Order().SequenceEqual(Enumerable.Range(0, partitionCount));
 
-    private sealed class Holder(ClusterWorkload workload, string[] values) : PatientClient(workload, $"holder-{values[^1]}")
+    private sealed class Holder(ClusterWorkload workload, string[] values) : RetryingClient(workload, $"holder-{values[^1]}")
     {
         protected override async Task RunAsync()
         {

@@ -37,7 +37,7 @@ public static class ExchangeScenario
         return new(seed, violation, world.TraceHash, world.EventCount, ledger.Sent.Count, ledger.ArrivedCount, world.TraceLines);
     }
 
-    private sealed class Application(ClusterWorkload workload, ExchangeLedger ledger) : PatientClient(workload, "application")
+    private sealed class Application(ClusterWorkload workload, ExchangeLedger ledger) : RetryingClient(workload, "application")
     {
         /// <summary>Records for later batches, each with the change that its acknowledgement makes in the ledger.</summary>
         private readonly List<(TextRecord Record, Action? OnAccepted)> _followUps = [];

@@ -24,7 +24,7 @@ public static class InjectedExchangeBugs
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static ExchangeFailpoints Find(string? name) => name is null ? ExchangeFailpoints.Right : All[name];
+    internal static ExchangeFailpoints Find(string? name) => name is null ? ExchangeFailpoints.None : All[name];
 
     private sealed class DeliversEarly : ExchangeFailpoints
     {

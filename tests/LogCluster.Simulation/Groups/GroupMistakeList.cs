@@ -14,7 +14,7 @@ public static class GroupMistakeList
     private const int OffsetAt = sizeof(short);
 
     private static readonly SortedDictionary<string, GroupMistake> All = new(
-        InjectedGroupBugs.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)),
+        InjectedGroupBugs.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfFailpoints(mistaken.Failpoints)),
         StringComparer.Ordinal
     )
     {
@@ -80,9 +80,9 @@ internal sealed record GroupMistake
 
     public NodeProbe Probe { get; init; } = new();
 
-    public static GroupMistake OfRules(GroupFailpoints rules) =>
-        new() { Probe = new NodeProbe { Groups = settings => settings with { Rules = rules } } };
+    public static GroupMistake OfFailpoints(GroupFailpoints failpoints) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { Failpoints = failpoints } } };
 
-    public static GroupMistake OfHost(HostFailpoints rules) =>
-        new() { Probe = new NodeProbe { Groups = settings => settings with { HostFailpoints = rules } } };
+    public static GroupMistake OfHost(HostFailpoints failpoints) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { HostFailpoints = failpoints } } };
 }

@@ -10,7 +10,7 @@ internal static class InjectedGroupBugs
 {
     private const int SecondsPerMinute = 60;
 
-    public static IReadOnlyList<(string Name, GroupFailpoints Rules)> All { get; } =
+    public static IReadOnlyList<(string Name, GroupFailpoints Failpoints)> All { get; } =
     [
         ("generation-not-checked", new IgnoresGeneration()),
         ("generation-not-raised", new KeepsGeneration()),

@@ -27,7 +27,7 @@ public static class InjectedQueueBugs
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static QueueFailpoints Find(string? name) => name is null ? QueueFailpoints.Right : All[name];
+    internal static QueueFailpoints Find(string? name) => name is null ? QueueFailpoints.None : All[name];
 
     // The scenario amqp-limits plants these.
     internal sealed class ExpiresEarly : QueueFailpoints

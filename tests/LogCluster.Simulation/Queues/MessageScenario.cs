@@ -41,7 +41,7 @@ internal static class MessageScenario
     }
 
     /// <param name="application">Works until the workload ends, then checks and completes.</param>
-    public static void Run(ClusterWorkload workload, PatientClient application)
+    public static void Run(ClusterWorkload workload, RetryingClient application)
     {
         var world = workload.World;
         var nemesis = new ClusterNemesis(world, workload.Cluster, workload.Cluster.Plan);

@@ -49,7 +49,7 @@ public static class QueueScenario
         return new(seed, violation, world.TraceHash, world.EventCount, ledger.Produced.Count, ledger.DeliveryCount, world.TraceLines);
     }
 
-    private sealed class Application(ClusterWorkload workload, QueueLedger ledger) : PatientClient(workload, "application")
+    private sealed class Application(ClusterWorkload workload, QueueLedger ledger) : RetryingClient(workload, "application")
     {
         protected override async Task RunAsync()
         {

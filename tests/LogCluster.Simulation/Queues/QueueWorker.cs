@@ -8,7 +8,7 @@ namespace LogCluster.Simulation.Queues;
 /// A member of a share group. It accepts, releases, rejects and forgets records, and sometimes acknowledges just as its lock ends. It stays
 /// with a leader until that one fails it. A flawless one accepts everything in time.
 /// </summary>
-internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, string name) : PatientClient(workload, name)
+internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, string name) : RetryingClient(workload, name)
 {
     private int _epoch;
 

@@ -4,7 +4,7 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Queues;
 
 /// <summary>Changes the limits, codecs and policies of topics at any moment, until the workload ends. It leaves the lowest limit.</summary>
-internal sealed class RestlessOperator(ClusterWorkload workload, string[] sources, string[] targets) : PatientClient(workload, "operator")
+internal sealed class RestlessOperator(ClusterWorkload workload, string[] sources, string[] targets) : RetryingClient(workload, "operator")
 {
     /// <summary>The header that makes a record large.</summary>
     private const string Padding = "padding";

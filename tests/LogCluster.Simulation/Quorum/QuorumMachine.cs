@@ -49,7 +49,7 @@ internal sealed class QuorumMachine
         Node = new RaftNode(
             Key,
             _world.Options,
-            _world.Mistake.Rules,
+            _world.Mistake.Failpoints,
             Disk.Election,
             Disk.Outline(),
             Disk.Voters(),

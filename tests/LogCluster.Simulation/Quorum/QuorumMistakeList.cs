@@ -10,8 +10,8 @@ public static class QuorumMistakeList
     private static readonly SortedDictionary<string, QuorumMistake> All = new(StringComparer.Ordinal)
     {
         ["votes-twice-in-an-epoch"] = new(new VotesTwice()),
-        ["forgets-its-vote"] = new(QuorumFailpoints.Right) { ForgetsElectionState = true },
-        ["acknowledges-before-the-flush"] = new(QuorumFailpoints.Right) { SkipsFlushes = true },
+        ["forgets-its-vote"] = new(QuorumFailpoints.None) { ForgetsElectionState = true },
+        ["acknowledges-before-the-flush"] = new(QuorumFailpoints.None) { SkipsFlushes = true },
         ["votes-for-a-shorter-log"] = new(new VotesForShorterLog()),
         ["commits-an-older-epoch-by-count"] = new(new CommitsOlderEpoch()),
         ["no-truncation-check"] = new(new NoTruncationCheck()),
@@ -95,9 +95,9 @@ public static class QuorumMistakeList
 }
 
 /// <summary>A mistake in every replica of a quorum: wrong rules, or a driver that does not execute all outputs.</summary>
-internal sealed record QuorumMistake(QuorumFailpoints Rules)
+internal sealed record QuorumMistake(QuorumFailpoints Failpoints)
 {
-    public static QuorumMistake None { get; } = new(QuorumFailpoints.Right);
+    public static QuorumMistake None { get; } = new(QuorumFailpoints.None);
 
     /// <summary>A crash loses the vote and the epoch.</summary>
     public bool ForgetsElectionState { get; init; }

@@ -32,7 +32,7 @@ public static class SchemaScenario
         var (world, ledger) = (new SimulatedWorld(seed) { KeepTrace = keepTrace }, new Ledger());
         var workload = MessageScenario.Create(
             world,
-            new() { Registry = bug is null ? RegistryFailpoints.Right : Injected[bug] },
+            new() { Registry = bug is null ? RegistryFailpoints.None : Injected[bug] },
             ["plain"],
             excluded: [],
             (RegistryCall.ListenerKey, ":8081"),
@@ -50,7 +50,7 @@ public static class SchemaScenario
     }
 
     /// <summary>Each client starts the next one.</summary>
-    private sealed class Client(ClusterWorkload workload, Ledger ledger, int index) : PatientClient(workload, $"registrar{index}")
+    private sealed class Client(ClusterWorkload workload, Ledger ledger, int index) : RetryingClient(workload, $"registrar{index}")
     {
         private readonly Client? _next = index + 1 < ClientCount ? new(workload, ledger, index + 1) : null;
 

@@ -12,10 +12,10 @@ namespace LogCluster.Simulation.Transactions;
 public static class PowerFailureScenario
 {
     /// <summary>The injected bugs, each with the internal topic whose flushes it drops.</summary>
-    private static readonly SortedDictionary<string, InternalTopic> Unflushed = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, SystemTopic> Unflushed = new(StringComparer.Ordinal)
     {
-        ["offsets-not-flushed"] = InternalTopic.Offsets,
-        ["transaction-state-not-flushed"] = InternalTopic.Transactions,
+        ["offsets-not-flushed"] = SystemTopic.Offsets,
+        ["transaction-state-not-flushed"] = SystemTopic.Transactions,
     };
 
     public static IEnumerable<string> Bugs => Unflushed.Keys;
@@ -30,7 +30,7 @@ public static class PowerFailureScenario
             keepTrace
         );
 
-    private static ClusterMistake DropFlushes(InternalTopic topic) =>
+    private static ClusterMistake DropFlushes(SystemTopic topic) =>
         new()
         {
             OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, path => path.Contains(topic.Name, StringComparison.Ordinal))),

@@ -17,22 +17,22 @@ public static class TransactionMistakeList
 {
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
-        ["epoch-not-checked"] = OfRules(new AcceptsAnyEpoch()),
-        ["next-transaction-begins-while-the-last-one-ends"] = OfRules(new BeginsAtOnce()),
+        ["epoch-not-checked"] = OfFailpoints(new AcceptsAnyEpoch()),
+        ["next-transaction-begins-while-the-last-one-ends"] = OfFailpoints(new BeginsAtOnce()),
         ["complete-before-every-partition-has-its-marker"] = new()
         {
             Probe = _ => new NodeProbe
             {
-                Transactions = settings => settings with { Rules = new CompletesWithOneMarker() },
+                Transactions = settings => settings with { Failpoints = new CompletesWithOneMarker() },
                 Markers = sender => new SendsFirstMarker(sender),
             },
         },
-        ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
-        ["markers-with-the-epoch-of-the-records"] = OfRules(new KeepsEpoch()),
-        ["transactions-never-time-out"] = OfRules(new NeverTimesOut()),
-        ["last-epoch-exceeded"] = OfRules(new NeverExhausted()),
-        ["next-coordinator-sends-no-markers"] = OfRules(new SendsMarkersOnce()),
-        ["read-committed-reads-open-transactions"] = ClusterMistake.OfRules(new ReadsToHighWatermark()),
+        ["outcome-of-a-repeated-end-not-compared"] = OfFailpoints(new AcceptsAnyOutcome()),
+        ["markers-with-the-epoch-of-the-records"] = OfFailpoints(new KeepsEpoch()),
+        ["transactions-never-time-out"] = OfFailpoints(new NeverTimesOut()),
+        ["last-epoch-exceeded"] = OfFailpoints(new NeverExhausted()),
+        ["next-coordinator-sends-no-markers"] = OfFailpoints(new SendsMarkersOnce()),
+        ["read-committed-reads-open-transactions"] = ClusterMistake.OfFailpoints(new ReadsToHighWatermark()),
         ["offsets-of-an-earlier-generation-accepted"] = OfGroups(new AcceptsAnyGeneration()),
         ["offsets-of-open-transactions-expire"] = OfGroups(new ExpiresPendingOffsets()),
         ["offsets-and-markers-answered-before-the-high-watermark"] = ClusterMistake.OfHost(new RespondsBeforeCommit()),
@@ -64,10 +64,11 @@ public static class TransactionMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private static ClusterMistake OfRules(TransactionFailpoints rules) => OfSettings(settings => settings with { Rules = rules });
+    private static ClusterMistake OfFailpoints(TransactionFailpoints failpoints) =>
+        OfSettings(settings => settings with { Failpoints = failpoints });
 
-    private static ClusterMistake OfGroups(GroupFailpoints rules) =>
-        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };
+    private static ClusterMistake OfGroups(GroupFailpoints failpoints) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Failpoints = failpoints } } };
 
     private static ClusterMistake OfSettings(Func<TransactionSettings, TransactionSettings> change) =>
         new() { Probe = _ => new NodeProbe { Transactions = change } };

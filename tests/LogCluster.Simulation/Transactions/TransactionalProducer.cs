@@ -28,7 +28,7 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
     private const int RequestsBeforeDeathMax = 80;
 
     /// <summary>How long a producer repeats a request before it aborts.</summary>
-    private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(9);
+    private static readonly TimeSpan TimeoutMax = TimeSpan.FromSeconds(9);
 
     private static readonly int[] TimeoutsMs = [1_000, 5_000, 20_000];
 
@@ -384,7 +384,7 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                 throw History.Fail($"{Name}: a request failed with {error}, although the cluster is healthy");
             if (step != Step.Repeat)
                 return step;
-            if (!isLast && Workload.World.Now - began > PatienceMax)
+            if (!isLast && Workload.World.Now - began > TimeoutMax)
                 return Step.Abort;
             if (error == ErrorCode.NotCoordinator)
                 ForgetCoordinators();

@@ -21,7 +21,7 @@ internal static class WolverineApplication
         await role.PlayAsync(
             async job => await bus.PublishAsync(job),
             // The worker compiles each handler at its first message.
-            question => bus.InvokeAsync<Answer>(question, timeout: Wait.Patience),
+            question => bus.InvokeAsync<Answer>(question, timeout: Wait.DefaultTimeout),
             async job => await bus.ScheduleAsync(job, Job.Delay)
         );
     }

@@ -33,7 +33,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     private bool _isCleanedUp;
     private bool _isDisconnected;
 
-    public AmqpConnection(QueueFrontend frontend, Connection connection, SessionTerms terms)
+    public AmqpConnection(QueueFrontend frontend, Connection connection, SessionParameters terms)
     {
         _session = new(frontend, connection, terms, this);
         _receive = method => Receive((ClientMethod)method!);
@@ -134,7 +134,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         Close(new(ReplyCode.InternalError, "the node has failed; its log says why"));
     }
 
-    private SurveyResult.ConnectionFacts Describe(Connection connection, SessionTerms terms) =>
+    private SurveyResult.ConnectionFacts Describe(Connection connection, SessionParameters terms) =>
         new()
         {
             Id = _session.Id,

@@ -38,7 +38,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
         "direct_reply_to",
     ];
 
-    private SessionTerms _terms = new();
+    private SessionParameters _terms = new();
 
     /// <summary><see cref="MethodId.None"/> stands for the protocol header.</summary>
     private MethodId _expected;
@@ -54,7 +54,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
     public static string UserOf(Caller caller) => caller.Principal == Principal.Anonymous ? Guest : caller.Principal.Name;
 
     /// <summary>Returns the terms after the last frame, which is not answered yet; null before.</summary>
-    public async Task<SessionTerms?> ReadAsync(ReadOnlyMemory<byte> frame)
+    public async Task<SessionParameters?> ReadAsync(ReadOnlyMemory<byte> frame)
     {
         try
         {
@@ -114,7 +114,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
         return method?.Id == _expected ? method : throw new AmqpException(ReplyCode.UnexpectedFrame, $"expected {_expected}");
     }
 
-    private async Task<SessionTerms?> HandleAsync(ClientMethod method)
+    private async Task<SessionParameters?> HandleAsync(ClientMethod method)
     {
         switch (method)
         {
@@ -143,7 +143,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
                     tune
                     is not {
                         FrameMax: 0 or (>= AmqpFraming.FrameBytesMin and <= AmqpFraming.FrameBytesMax),
-                        ChannelMax: <= SessionTerms.ChannelsMaxOffered
+                        ChannelMax: <= SessionParameters.ChannelsMaxOffered
                     }
                 )
                     throw new AmqpException(ReplyCode.NotAllowed, "frame_max or channel_max is outside of what the node has offered")
@@ -165,7 +165,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
                 if (connection.NeedsLogin)
                     throw new InvalidFrameException("The client is no longer authenticated.");
                 var name = ((ClientMethod.OpenConnection)method).VirtualHost;
-                await RequireRightsAsync(name);
+                await RequirePermissionsAsync(name);
                 return node.Config.AmqpVirtualHosts.Contains(name, StringComparer.Ordinal)
                     ? _terms with
                     {
@@ -176,7 +176,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
     }
 
     /// <summary>Comes before the look for the virtual host, so that a stranger does not learn which ones exist.</summary>
-    private async Task RequireRightsAsync(string virtualHost)
+    private async Task RequirePermissionsAsync(string virtualHost)
     {
         try
         {

@@ -7,16 +7,16 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>The session of a connection of AMQP 0-9-1: it adds the result of the handshake, and the frames on their way out.</summary>
-internal sealed class Session(QueueFrontend frontend, Connection connection, SessionTerms terms, IStrandOwner owner)
+internal sealed class Session(QueueFrontend frontend, Connection connection, SessionParameters terms, IStrandOwner owner)
     : ClientSession(frontend, connection, terms.VirtualHost, terms.User, owner)
 {
-    public SessionTerms Terms => terms;
+    public SessionParameters Terms => terms;
 
     public SessionOutput Output { get; } = new(connection);
 }
 
 /// <summary>The result of a handshake.</summary>
-internal sealed record SessionTerms
+internal sealed record SessionParameters
 {
     public const int ChannelsMaxOffered = 2_047;
 

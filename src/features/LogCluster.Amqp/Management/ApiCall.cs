@@ -16,7 +16,7 @@ namespace LogCluster.Amqp.Management;
 /// </summary>
 internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 {
-    private const int PatienceMs = 30_000;
+    private const int TimeoutMs = 30_000;
     private const int RetryPauseMs = 20;
 
     private readonly NameValueCollection _query = HttpUtility.ParseQueryString(request.Target.Split('?', 2) is [_, var query] ? query : "");
@@ -29,9 +29,9 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public ClusterSurvey Survey => new(frontend);
 
-    public SessionPermissions Rights { get; } = new(frontend.Node, request.Caller);
+    public SessionPermissions Permissions { get; } = new(frontend.Node, request.Caller);
 
-    public VirtualHostPermissions HostRights { get; } = new(frontend, request.Caller);
+    public VirtualHostPermissions HostPermissions { get; } = new(frontend, request.Caller);
 
     /// <summary>It has the tag as the call begins.</summary>
     public bool IsAdministrator { get; } = new SessionPermissions(frontend.Node, request.Caller).HasTag(AmqpAccess.Administrator);
@@ -41,7 +41,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public UserDirectory Users => field ??= new(this);
 
-    private bool Monitors => IsAdministrator || Rights.HasTag("monitoring");
+    private bool Monitors => IsAdministrator || Permissions.HasTag("monitoring");
 
     private SessionPermissions Viewer => field ??= new(frontend.Node, request.Caller) { HasEveryPermission = Monitors };
 
@@ -60,12 +60,12 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     /// <summary>Within this API, and only here, a tag stands for rights on the cluster.</summary>
     public bool AllowsOnCluster(AclOperation operation) =>
-        (operation == AclOperation.Describe ? Monitors : IsAdministrator) || Rights.Allows(operation, Resource.Cluster);
+        (operation == AclOperation.Describe ? Monitors : IsAdministrator) || Permissions.Allows(operation, Resource.Cluster);
 
     public void RequireOnCluster(string subject, AclOperation operation)
     {
         if (!AllowsOnCluster(operation))
-            Rights.RequireOnCluster(subject, operation);
+            Permissions.RequireOnCluster(subject, operation);
     }
 
     public bool HasHost(string host) => Node.Config.AmqpVirtualHosts.Contains(host, StringComparer.Ordinal);
@@ -82,7 +82,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
         [
             .. Visible<Destination>(host: null)
                 .Select(entry => entry.VirtualHost)
-                .Union(Scope(host).Where(HostRights.HasPermissionIn), StringComparer.Ordinal)
+                .Union(Scope(host).Where(HostPermissions.HasPermissionIn), StringComparer.Ordinal)
                 .Order(StringComparer.Ordinal),
         ];
 
@@ -90,7 +90,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
         where T : Destination => Sorted<T>(Scope(host), _ => true);
 
     public List<T> Visible<T>(string? host)
-        where T : Destination => Scope(host) is var hosts && (Monitors || HostRights.HasAny) ? Sorted<T>(hosts, Sees) : [];
+        where T : Destination => Scope(host) is var hosts && (Monitors || HostPermissions.HasAny) ? Sorted<T>(hosts, Sees) : [];
 
     /// <summary>Null also if the caller may not see it.</summary>
     public Destination? Find(string host, string name, bool isQueue) =>
@@ -134,7 +134,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public async Task UntilAsync(Func<Task<bool>> attempt)
     {
-        for (var endMs = Node.MonotonicMs + PatienceMs; !await attempt(); await Node.PauseAsync(RetryPauseMs))
+        for (var endMs = Node.MonotonicMs + TimeoutMs; !await attempt(); await Node.PauseAsync(RetryPauseMs))
         {
             if (Node.IsStopped || Node.MonotonicMs >= endMs)
                 throw new IOException("The node has waited too long for other nodes.");

@@ -18,8 +18,7 @@ internal sealed class ClusterCalls(ApiCall call)
     /// </summary>
     private static readonly string[] Features = ["implicit_default_bindings", "quorum_queue", "stream_queue"];
 
-    public JsonObject Id =>
-        new() { ["name"] = IdParameter, ["value"] = $"{call.Node.Image.FindTopic(InternalTopic.AmqpTopology.Name)?.Id}" };
+    public JsonObject Id => new() { ["name"] = IdParameter, ["value"] = $"{call.Node.Image.FindTopic(SystemTopic.AmqpTopology.Name)?.Id}" };
 
     public JsonObject User =>
         new()
@@ -28,8 +27,8 @@ internal sealed class ClusterCalls(ApiCall call)
             ["tags"] = call.Users.TagsOf(call.Request.Caller.Principal.Name) is [_, ..] tags
                 ? tags.ToJson()
                 : new JsonArray(
-                    call.Rights.Allows(AclOperation.Alter, Resource.Cluster) ? "administrator"
-                    : call.Rights.Allows(AclOperation.Describe, Resource.Cluster) ? "monitoring"
+                    call.Permissions.Allows(AclOperation.Alter, Resource.Cluster) ? "administrator"
+                    : call.Permissions.Allows(AclOperation.Describe, Resource.Cluster) ? "monitoring"
                     : "management"
                 ),
         };

@@ -39,7 +39,7 @@ internal sealed class ConnectionCalls(ApiCall call)
         var existing = host is null ? null : call.Existing(host);
         var seesAll = call.AllowsOnCluster(AclOperation.Describe);
         // The survey interrupts every connection of the cluster, and a caller without rights can open none.
-        if (!seesAll && !call.HostRights.HasAny)
+        if (!seesAll && !call.HostPermissions.HasAny)
             return [];
         var all = await call.Survey.ConnectionsAsync(existing);
         return seesAll ? all : all.FindAll(IsOwn);
@@ -114,7 +114,7 @@ internal sealed class ConnectionCalls(ApiCall call)
     {
         if (connections.Find(connection => !IsOwn(connection)) is { } foreign)
             call.RequireOnCluster($"connection '{NameOf(foreign)}'", AclOperation.Alter);
-        connections.ForEach(connection => call.Rights.Audit($"closed the connection {NameOf(connection)} of {connection.Principal}"));
+        connections.ForEach(connection => call.Permissions.Audit($"closed the connection {NameOf(connection)} of {connection.Principal}"));
         await call.UntilAsync(() => call.Survey.TryCloseAsync(connections, "closed through the management API"));
         return ManagementResponse.Done;
     }

@@ -33,7 +33,7 @@ internal static class DeadLetterTargets
         bool IsOrigin(AmqpQueue queue) =>
             EntryOf(queue, call) is { } entry
             && entries.Contains(entry)
-            && new OnwardRoute(queue, queue.Options, call.Topology, call.Node).FindDenial() is null;
+            && new ForwardingRoute(queue, queue.Options, call.Topology, call.Node).FindDenial() is null;
     }
 
     public static IEnumerable<AmqpQueue> Find(ApiCall call)

@@ -22,7 +22,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
     private readonly HashSet<string> _hosts = new(StringComparer.Ordinal);
 
     /// <summary>A node without logins is what RabbitMQ is with its default user, so that one needs no import.</summary>
-    public static bool HasOnlyGuest(ApiCall call) => !call.Node.Runtime.Authentication.HasUsers && call.Rights.IsUnlimited;
+    public static bool HasOnlyGuest(ApiCall call) => !call.Node.Runtime.Authentication.HasUsers && call.Permissions.IsUnlimited;
 
     /// <summary>In the order of the import. Throws <see cref="AmqpException"/> if they are too many.</summary>
     public List<DefinitionRefusal> Run()

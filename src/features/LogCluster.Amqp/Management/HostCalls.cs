@@ -73,7 +73,7 @@ internal sealed class HostCalls(ApiCall call)
         // First the type, so that no queue is declared without it.
         await AlterAsync(QuorumHostsKey, host, adds: type == "quorum");
         await AlterAsync(HostsKey, host, adds: true);
-        call.Rights.Audit(isNew ? $"added vhost '{host}'" : $"changed vhost '{host}', whose default queue type is {type}");
+        call.Permissions.Audit(isNew ? $"added vhost '{host}'" : $"changed vhost '{host}', whose default queue type is {type}");
         return ManagementResponse.Stored(isNew);
     }
 
@@ -104,7 +104,7 @@ internal sealed class HostCalls(ApiCall call)
         await SetNoteAsync(new(host));
         await AlterAsync(QuorumHostsKey, host, adds: false);
         await AlterAsync(HostsKey, host, adds: false);
-        call.Rights.Audit($"deleted vhost '{host}'");
+        call.Permissions.Audit($"deleted vhost '{host}'");
         var connections = await call.Survey.ConnectionsAsync(host);
         await call.UntilAsync(() => call.Survey.TryCloseAsync(connections, $"vhost '{host}' is deleted"));
 

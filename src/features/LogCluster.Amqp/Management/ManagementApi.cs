@@ -59,10 +59,10 @@ internal static class ManagementApi
             case ["vhosts" or "definitions" or "all-configuration" or "definitions-check", ..] when call.IsAdministrator:
                 return true;
             case ["vhosts" or "exchanges" or "queues" or "bindings" or "definitions", var host, ..]:
-                call.HostRights.Require(host);
+                call.HostPermissions.Require(host);
                 return true;
             case ["definitions" or "all-configuration" or "definitions-check"]:
-                return call.HostRights.HasAny
+                return call.HostPermissions.HasAny
                     ? true
                     : throw new AmqpException(ReplyCode.AccessRefused, "an import needs a right in some virtual host");
             default:

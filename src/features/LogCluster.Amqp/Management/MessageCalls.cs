@@ -43,7 +43,7 @@ internal sealed class MessageCalls(ApiCall call)
             "reject_requeue_false" => Settlement.Rejected,
             _ => throw AmqpException.Precondition("ackmode must be ack or reject, followed by _requeue_true or _requeue_false"),
         };
-        var messages = new List<TakenMessage>();
+        var messages = new List<FetchedMessage>();
         await call.AsClientAsync(call.Existing(host), async client =>
         {
             for (var bytes = 0; messages.Count < countMax && bytes < ResponseBytesMax && await client.TakeAsync(queue) is { } taken; )
@@ -58,7 +58,7 @@ internal sealed class MessageCalls(ApiCall call)
         return ManagementResponse.Written(json => json.WriteRows(messages.Select(message => RowOf(message, shownBytesMax, allowsText))));
     }
 
-    private static JsonObject RowOf(TakenMessage taken, uint shownBytesMax, bool allowsText)
+    private static JsonObject RowOf(FetchedMessage taken, uint shownBytesMax, bool allowsText)
     {
         var message = taken.Message;
         var shown = message.Body.Span[..(int)Math.Min(shownBytesMax, message.Body.Length)];

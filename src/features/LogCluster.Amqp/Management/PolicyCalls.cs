@@ -50,8 +50,9 @@ internal sealed class PolicyCalls(ApiCall call)
             ApplyTo = json.Name("apply-to", "all"),
             Priority = json.Number<int>("priority", 0),
             Definition = json.Table("definition").Bytes,
-            Owner = call.Rights.AsOwner,
-            RestsOnTag = call.Request.Caller != AmqpAccess.Installer && !call.Rights.Allows(AclOperation.AlterConfigs, Resource.Cluster),
+            Owner = call.Permissions.AsOwner,
+            RestsOnTag =
+                call.Request.Caller != AmqpAccess.Installer && !call.Permissions.Allows(AclOperation.AlterConfigs, Resource.Cluster),
         };
         AmqpPolicy.Check(policy);
         if (
@@ -67,7 +68,7 @@ internal sealed class PolicyCalls(ApiCall call)
         var isNew = FindForChange(host, name) is null;
         var policy = Checked(host, name, json);
         await call.ChangeAsync(policy);
-        call.Rights.Audit($"set the policy {RowOf(policy).ToJsonString()}");
+        call.Permissions.Audit($"set the policy {RowOf(policy).ToJsonString()}");
         return ManagementResponse.Stored(isNew);
     }
 
@@ -76,13 +77,13 @@ internal sealed class PolicyCalls(ApiCall call)
         if (FindForChange(host, name) is not { } policy)
             return ManagementResponse.Missing;
         await call.ChangeAsync(new TopologyRemoval { Id = policy.Id });
-        call.Rights.Audit($"deleted {Destination.Describe("policy", name, host)}");
+        call.Permissions.Audit($"deleted {Destination.Describe("policy", name, host)}");
         return ManagementResponse.Done;
     }
 
     /// <param name="host">Null for any.</param>
     private bool IsPolicymakerIn(string? host) =>
-        call.Rights.HasTag("policymaker") && (host is null || call.HostRights.HasPermissionIn(host));
+        call.Permissions.HasTag("policymaker") && (host is null || call.HostPermissions.HasPermissionIn(host));
 
     private PolicyRecord? FindForChange(string host, string name)
     {

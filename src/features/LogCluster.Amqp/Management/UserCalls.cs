@@ -23,9 +23,9 @@ internal sealed class UserCalls(ApiCall call)
     public void RequireTag()
     {
         if (
-            !call.Rights.IsUnlimited
+            !call.Permissions.IsUnlimited
             && Users.HashOf(call.Request.Caller.Principal.Name) is not null
-            && !Array.Exists(TagsOfApi, call.Rights.HasTag)
+            && !Array.Exists(TagsOfApi, call.Permissions.HasTag)
         )
             throw new AmqpException(ReplyCode.AccessRefused, "Not management user");
     }

@@ -39,7 +39,8 @@ internal sealed class UserDirectory(ApiCall call)
     public IEnumerable<string> Names => Image.Credentials.Users.Keys;
 
     /// <summary>The caller has the right of Kafka's protocol to change any user.</summary>
-    private bool MayChangeAll => call.Request.Caller == AmqpAccess.Installer || call.Rights.Allows(AclOperation.Alter, Resource.Cluster);
+    private bool MayChangeAll =>
+        call.Request.Caller == AmqpAccess.Installer || call.Permissions.Allows(AclOperation.Alter, Resource.Cluster);
 
     private MetadataImage Image => call.Node.Image;
 
@@ -90,7 +91,7 @@ internal sealed class UserDirectory(ApiCall call)
 
     /// <summary>The tag administrator shows only the users of this API.</summary>
     public bool MaySee(string user) =>
-        HashOf(user) is not null || call.Rights.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
+        HashOf(user) is not null || call.Permissions.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
 
     /// <summary>A user of this API, without any right of Kafka's protocol.</summary>
     public bool HasOnlyPermissions(string user) => HashOf(user) is not null && !BelongsToKafka(user);
@@ -111,14 +112,14 @@ internal sealed class UserDirectory(ApiCall call)
     public void RequireReading()
     {
         if (!call.IsAdministrator)
-            call.Rights.RequireOnCluster("users", AclOperation.Describe);
+            call.Permissions.RequireOnCluster("users", AclOperation.Describe);
     }
 
     /// <summary>The same for a change of this user, which the cluster must also be able to enforce.</summary>
     public void RequireChange(string user)
     {
         if (!MayChange(user))
-            call.Rights.RequireOnCluster(
+            call.Permissions.RequireOnCluster(
                 call.IsAdministrator ? $"user '{user}', which the tag administrator does not reach," : "users",
                 AclOperation.Alter
             );
@@ -139,7 +140,7 @@ internal sealed class UserDirectory(ApiCall call)
         {
             var response = await call.Node.Controller.CreateAclsAsync(new() { Creations = [.. some.Select(acl => acl.ToCreation())] });
             response.Results.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
-            Array.ForEach(some, acl => call.Rights.Audit($"added the ACL: {acl}"));
+            Array.ForEach(some, acl => call.Permissions.Audit($"added the ACL: {acl}"));
         }
 
         foreach (var some in deleted.Chunk(RequestEntriesMax))
@@ -148,7 +149,7 @@ internal sealed class UserDirectory(ApiCall call)
                 new() { Filters = [.. some.Select(acl => AclFilter.Exactly(acl).ToDeletion())] }
             );
             response.FilterResults.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
-            Array.ForEach(some, acl => call.Rights.Audit($"deleted the ACL: {acl}"));
+            Array.ForEach(some, acl => call.Permissions.Audit($"deleted the ACL: {acl}"));
         }
 
         await call.UntilAsync(() =>
@@ -170,7 +171,7 @@ internal sealed class UserDirectory(ApiCall call)
                 await SetAsync([
                     .. changed.Where(one => IsStale(one, mechanism)).Select(one => CredentialOf(one.User, mechanism, one.Hash, one.Clear)),
                 ]);
-            changed.ForEach(one => call.Rights.Audit($"set the password of user/{one.User}"));
+            changed.ForEach(one => call.Permissions.Audit($"set the password of user/{one.User}"));
         }
 
         bool IsStale(NewPassword password, ScramMechanism mechanism) =>
@@ -207,7 +208,7 @@ internal sealed class UserDirectory(ApiCall call)
             credential.RequiresSameHash = true;
             await SetAsync([credential]);
             await call.SpreadMetadataAsync();
-            call.Rights.Audit($"derived the {mechanism.Name} password of user/{user}");
+            call.Permissions.Audit($"derived the {mechanism.Name} password of user/{user}");
         }
     }
 
@@ -217,7 +218,7 @@ internal sealed class UserDirectory(ApiCall call)
         foreach (var mechanism in ScramMechanism.All)
             await AlterAsync(new() { Deletions = [new() { Name = user, Mechanism = mechanism.Code }] });
         await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Users.ContainsKey(user)));
-        call.Rights.Audit($"deleted user/{user}");
+        call.Permissions.Audit($"deleted user/{user}");
     }
 
     /// <summary>Ends its delegation tokens, which would otherwise get the permissions of the next user with this name.</summary>
@@ -233,7 +234,7 @@ internal sealed class UserDirectory(ApiCall call)
             if (error != ErrorCode.DelegationTokenNotFound)
                 ThrowIfRefused(error, message: null);
             await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Tokens.ContainsKey(id)));
-            call.Rights.Audit($"deleted delegation-token/{id}");
+            call.Permissions.Audit($"deleted delegation-token/{id}");
         }
     }
 

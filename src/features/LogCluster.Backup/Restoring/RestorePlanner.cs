@@ -35,7 +35,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         planner.PlanTopicsAndQueues();
-        var shards = await steps.SendToShardsAsync(InternalTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
+        var shards = await steps.SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
         planner.PlanPositions(shards.SelectMany(shard => shard.Positions));
         new ClusterPlanner(node, image, plan).Plan();
         plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
@@ -58,7 +58,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             if (Selection.Scope == RestoreScope.Queue && image.FindTopic(topic.Id) is not null)
                 continue;
             var name = Selection.Scope == RestoreScope.Topic && Request.NewName.Length > 0 ? Request.NewName : topic.Name;
-            if (TopicNames.FaultOf(name) is not null || InternalTopic.Find(name, image) is { IsBackedUp: false })
+            if (TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is { IsBackedUp: false })
                 throw new InvalidDataException($"a topic cannot have the name {Excerpt.Of(name)}");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
             PlanTopic(topic, name, AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name)), queueId: null);

@@ -167,7 +167,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         return retries.ForEachAsync(groups.SelectMany(group => group.Chunk(RecordsPerRequest)), async some =>
         {
             await node.OffsetsTopic.FindOrCreateAsync();
-            await steps.SendAsync(InternalTopic.Offsets, some[0].Group, RpcCalls.RestoreGroupOffsets, new() { Positions = [.. some] });
+            await steps.SendAsync(SystemTopic.Offsets, some[0].Group, RpcCalls.RestoreGroupOffsets, new() { Positions = [.. some] });
         });
     }
 
@@ -185,12 +185,12 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         {
             await node.ShareStateTopic.FindOrCreateAsync();
             var key = new ShareKey(share.Group, new(share.TopicId, share.Partition));
-            await steps.SendAsync(InternalTopic.ShareState, $"{key}", RpcCalls.RestoreShareState, new() { Share = share });
+            await steps.SendAsync(SystemTopic.ShareState, $"{key}", RpcCalls.RestoreShareState, new() { Share = share });
         });
         await retries.ForEachAsync(shares.GroupBy(share => share.Group, StringComparer.Ordinal), async group =>
         {
             await node.OffsetsTopic.FindOrCreateAsync();
-            await steps.SendAsync(InternalTopic.Offsets, group.Key, RpcCalls.CreateShareGroup, new() { Shares = [.. group] });
+            await steps.SendAsync(SystemTopic.Offsets, group.Key, RpcCalls.CreateShareGroup, new() { Shares = [.. group] });
         });
 
         static SavedShare Translate(SavedShare share, string group, Uuid topicId) =>

@@ -19,7 +19,7 @@ namespace LogCluster.Backup.Rounds;
 /// </summary>
 internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, RestorePoint previous)
 {
-    private static readonly InternalTopic[] Coordinators = [InternalTopic.Offsets, InternalTopic.ShareState, InternalTopic.Transactions];
+    private static readonly SystemTopic[] Coordinators = [SystemTopic.Offsets, SystemTopic.ShareState, SystemTopic.Transactions];
 
     private readonly Dictionary<Uuid, SavedTopic> _previous = previous.Topics.ToDictionary(topic => topic.Id);
     private readonly RestorePoint _point = new() { TimeMs = node.Runtime.WallClockMs, CompleteMs = previous.CompleteMs };
@@ -30,7 +30,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
     {
         var first = await node.FetchImageAsync();
         // The offsets of a transaction count only with their marker.
-        if ((await AwaitMarkersAsync(first))[InternalTopic.Offsets.Name].FirstOrDefault() is { } problem)
+        if ((await AwaitMarkersAsync(first))[SystemTopic.Offsets.Name].FirstOrDefault() is { } problem)
             throw new IOException(problem);
         FollowTopics(first);
         await MarkAsync(first, RpcCalls.MarkStates);
@@ -83,13 +83,11 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
     {
         _point.Positions =
         [
-            .. (await steps.SendToShardsAsync(InternalTopic.Offsets, image, RpcCalls.ReadGroupOffsets)).SelectMany(shard =>
-                shard.Positions
-            ),
+            .. (await steps.SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets)).SelectMany(shard => shard.Positions),
         ];
         _point.Shares =
         [
-            .. (await steps.SendToShardsAsync(InternalTopic.ShareState, image, RpcCalls.ReadShareStates)).SelectMany(shard => shard.Shares),
+            .. (await steps.SendToShardsAsync(SystemTopic.ShareState, image, RpcCalls.ReadShareStates)).SelectMany(shard => shard.Shares),
         ];
         _hasProgress = true;
     }
@@ -98,7 +96,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
     private async Task<ILookup<string, string>> AwaitMarkersAsync(MetadataImage image)
     {
         var shards = node.Failpoints.WaitsForMarkers
-            ? await steps.SendToShardsAsync(InternalTopic.Transactions, image, RpcCalls.AwaitMarkers)
+            ? await steps.SendToShardsAsync(SystemTopic.Transactions, image, RpcCalls.AwaitMarkers)
             : [];
         return shards.SelectMany(shard => shard.Topics).ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
     }

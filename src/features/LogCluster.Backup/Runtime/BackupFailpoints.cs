@@ -5,7 +5,7 @@ namespace LogCluster.Backup.Runtime;
 /// </summary>
 public sealed record BackupFailpoints
 {
-    public static readonly BackupFailpoints Right = new();
+    public static readonly BackupFailpoints None = new();
 
     /// <summary>
     /// Reads consumer progress before marking log ends. Otherwise an offset may be ahead of the records that it produced.

@@ -36,13 +36,13 @@ internal sealed class Definitions(List<IMessage> all)
 
     /// <summary>As <see cref="OpenTopologyAsync"/>, but null in a cluster without AMQP.</summary>
     public static async Task<TopologyCache?> FindTopologyAsync(BackupContext node) =>
-        node.Image.FindTopic(InternalTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
+        node.Image.FindTopic(SystemTopic.AmqpTopology.Name) is null ? null : await OpenTopologyAsync(node);
 
     /// <summary>Returns this node's topology cache once it is up to date. Throws <see cref="IOException"/>.</summary>
     public static async Task<TopologyCache> OpenTopologyAsync(BackupContext node) =>
         (await node.RequireQueueService().OpenFrontendAsync())?.Topology is { HasLease: true } topology
             ? topology
-            : throw new IOException($"the leader of {InternalTopic.AmqpTopology.Name} does not answer");
+            : throw new IOException($"the leader of {SystemTopic.AmqpTopology.Name} does not answer");
 
     public List<ReadOnlyMemory<byte>> Encode() => all.ConvertAll(one => Topology.RecordOf(Uuid.Zero, one).Value!.Value);
 }

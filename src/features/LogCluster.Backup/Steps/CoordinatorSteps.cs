@@ -16,7 +16,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
     /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
     public async Task<SavedOffsetList> ReadPositionsAsync(int shard)
     {
-        var positions = await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(InternalTopic.Offsets, shard);
+        var positions = await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(SystemTopic.Offsets, shard);
         return new()
         {
             Positions = positions.ConvertAll(one => new SavedPosition
@@ -35,7 +35,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
     public async Task<SavedShareList> ReadSharesAsync(int shard)
     {
         var response = new SavedShareList();
-        foreach (var (key, state) in await node.Queues.Coordinator.ListAsync(shard) ?? throw NotReady(InternalTopic.ShareState, shard))
+        foreach (var (key, state) in await node.Queues.Coordinator.ListAsync(shard) ?? throw NotReady(SystemTopic.ShareState, shard))
         {
             var value = new ShareSnapshotValue
             {
@@ -77,7 +77,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
         return new() { Topics = topics };
 
         async Task<List<(long Offset, TopicPartition Partition)>> ListAsync() =>
-            await node.Transactions.ListUnmarkedAsync(shard) ?? throw NotReady(InternalTopic.Transactions, shard);
+            await node.Transactions.ListUnmarkedAsync(shard) ?? throw NotReady(SystemTopic.Transactions, shard);
     }
 
     /// <summary>
@@ -142,6 +142,6 @@ internal sealed class CoordinatorSteps(BackupContext node)
         };
     }
 
-    private static IOException NotReady(InternalTopic coordinators, int shard) =>
+    private static IOException NotReady(SystemTopic coordinators, int shard) =>
         new($"the coordinator of {coordinators.Name}-{shard} is not ready");
 }

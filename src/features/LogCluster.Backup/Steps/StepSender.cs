@@ -19,7 +19,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSp
     private readonly List<(NodeId Broker, LeaderRouter Router)> _idle = [];
 
     /// <summary>Sends a step to the group or share coordinator of a key.</summary>
-    public Task SendAsync<TRequest>(InternalTopic coordinators, string key, RpcCall<TRequest, EmptyMessage> call, TRequest request)
+    public Task SendAsync<TRequest>(SystemTopic coordinators, string key, RpcCall<TRequest, EmptyMessage> call, TRequest request)
         where TRequest : class, IMessage<TRequest>
     {
         var topic = node.Image.FindTopic(coordinators.Name) ?? throw new IOException($"{coordinators.Name} cannot be created");
@@ -28,7 +28,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSp
 
     /// <summary>Sends a step to the leader of each partition of an internal topic, and returns the responses in partition order.</summary>
     public async Task<TResponse[]> SendToShardsAsync<TResponse>(
-        InternalTopic coordinators,
+        SystemTopic coordinators,
         MetadataImage image,
         RpcCall<ShardRequest, TResponse> call
     )

@@ -123,16 +123,16 @@ internal sealed class Dispatcher
     {
         var author = _exchange.SenderOf(message.Author());
         var wallClockMs = Math.Max(message.DueMs, _exchange.WallClockMs);
-        if (_exchange.Owners?.FindDenial(author, new TopicRight(AclOperation.Write, _exchange.Id.Topic)) is not null)
+        if (_exchange.Owners?.FindDenial(author, new TopicPermission(AclOperation.Write, _exchange.Id.Topic)) is not null)
         {
-            message.Standing = (sbyte)CronStanding.Suspended;
+            message.Standing = (sbyte)CronAuthorization.Suspended;
             // Each check stores the message again, so the pauses double.
             _schedule.Add(message, wallClockMs + Math.Clamp(wallClockMs - message.DueMs, SuspensionMsMin, SuspensionMsMax));
             return;
         }
 
         message.Standing = (sbyte)(
-            author is null && _exchange.Owners?.HasAuthorizer == true ? CronStanding.Ownerless : CronStanding.Allowed
+            author is null && _exchange.Owners?.HasAuthorizer == true ? CronAuthorization.Ownerless : CronAuthorization.Allowed
         );
         RouteOrRelay(message.With(message.DueMs, (QueueHeaders.CronTime, $"{message.DueMs}")));
         var pauseMs = _exchange.Owners?.ChargeProduced(author, message.ContentBytes()) ?? 0;
@@ -212,7 +212,7 @@ internal sealed class Dispatcher
             action != ExchangeAction.Replace
             && FindSighting(relay) is { } seen
             && seen.RelayedFrom != relay.RelayedFrom
-            && _exchange.Rules.IsDuplicate(Math.Abs(relay.AppendedMs - seen.AppendedMs), Settings.DeduplicationWindowMs)
+            && _exchange.Failpoints.IsDuplicate(Math.Abs(relay.AppendedMs - seen.AppendedMs), Settings.DeduplicationWindowMs)
         )
         {
             _exchange.Count(ExchangeOutcome.Duplicate);
@@ -287,7 +287,10 @@ internal sealed class Dispatcher
 
     private void AcceptUnlessDuplicate(ExchangeMessage message, long appendedMs)
     {
-        if (FindSighting(message) is { } seen && _exchange.Rules.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs))
+        if (
+            FindSighting(message) is { } seen
+            && _exchange.Failpoints.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs)
+        )
         {
             _exchange.Count(ExchangeOutcome.Duplicate);
             if (seen.DueMs > appendedMs)

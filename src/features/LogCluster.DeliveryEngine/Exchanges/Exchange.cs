@@ -73,7 +73,7 @@ internal sealed class Exchange
         var memory = services.Runtime.Budgets.Exchanges.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
         _context = new(partition.TopicPartition, store, instructions, memory, services.Time)
         {
-            Rules = services.Rules,
+            Failpoints = services.Failpoints,
             Metrics = services.Metrics,
             Owners = services.Producer.Owners,
         };
@@ -126,7 +126,7 @@ internal sealed class Exchange
         if (hasSpace && !_dispatcher.Reroute())
         {
             _context.MustCommit |= ReadSome();
-            var horizonMs = _context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
+            var horizonMs = _context.Failpoints.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
             FireDue(horizonMs, readCount: State.Position - position);
         }
 
@@ -154,14 +154,14 @@ internal sealed class Exchange
     {
         var (steps, topic) = (_context.ChargedSteps, _context.Id.Topic);
         _context.ChargedSteps = 0;
-        return TimeSpan.FromMilliseconds(steps == 0 ? 0 : _services.Debts.Charge(Tenants.Of(topic) ?? topic, steps));
+        return TimeSpan.FromMilliseconds(steps == 0 ? 0 : _services.Throttle.Charge(Tenants.Of(topic) ?? topic, steps));
     }
 
     /// <summary>The next step of a burst waits a moment for the shipments of the last one. But it keeps up with producers.</summary>
     private void FireDue(long horizonMs, long readCount)
     {
         var awaitsShippers = _isBehind && readCount == 0 && State.Outboxes.Count > 0 && _steps.IsEmpty;
-        if (awaitsShippers && _services.Time.GetElapsedTime(_firedAt) < BurstPace.PauseMax)
+        if (awaitsShippers && _services.Time.GetElapsedTime(_firedAt) < BurstLimiter.PauseMax)
             return;
         _dispatcher.FireDue(horizonMs, int.CreateSaturating(_services.Pace.MessagesPerTurn + readCount));
         _firedAt = _services.Time.GetTimestamp();
@@ -251,7 +251,7 @@ internal sealed class Exchange
             {
                 MessageState.InDoubt or MessageState.Abandoned => "in doubt",
                 MessageState.Prepared => "prepared",
-                _ when scheduled.Message.Standing == (sbyte)CronStanding.Suspended =>
+                _ when scheduled.Message.Standing == (sbyte)CronAuthorization.Suspended =>
                     $"suspended for {scheduled.Message.Author()?.Principal}",
                 _ => scheduled.Message.Cron is { } cron ? $"repeats at {cron}" : "delayed",
             },
@@ -293,7 +293,7 @@ internal sealed class Exchange
                 }
 
                 _readUpToMs = batch.Header.MaxTimestampMs;
-                if (!batch.Header.IsControl && !(read.IsAborted(batch.Header) && _context.Rules.SkipsAborted))
+                if (!batch.Header.IsControl && !(read.IsAborted(batch.Header) && _context.Failpoints.SkipsAborted))
                 {
                     hasRead = true;
                     if (!TryAcceptAll(batch))

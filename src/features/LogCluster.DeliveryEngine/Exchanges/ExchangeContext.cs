@@ -48,7 +48,7 @@ internal sealed class ExchangeContext(
     /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
     public ExchangeSource? Source { get; } = instructions.Settings.Source;
 
-    public ExchangeFailpoints Rules { get; init; } = ExchangeFailpoints.Right;
+    public ExchangeFailpoints Failpoints { get; init; } = ExchangeFailpoints.None;
 
     public ExchangeMetrics? Metrics { get; init; }
 
@@ -84,7 +84,7 @@ public sealed record ExchangeServices(
     LogDirectorySet Directories,
     InternalProducer Producer,
     InternalConsumer Consumer,
-    ExchangeFailpoints Rules
+    ExchangeFailpoints Failpoints
 )
 {
     private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);
@@ -93,9 +93,9 @@ public sealed record ExchangeServices(
     public BudgetedCache<(BlobLog, long), object> Cache { get; } =
         new(Runtime.Budgets.Exchanges, Math.Min(CacheBytesMax, Runtime.Budgets.Exchanges.LimitBytes / 4), Runtime.Time);
 
-    public BurstPace Pace { get; } = new();
+    public BurstLimiter Pace { get; } = new();
 
-    public RoutingThrottle Debts { get; } = new(Runtime.Time);
+    public RoutingThrottle Throttle { get; } = new(Runtime.Time);
 
     internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
 

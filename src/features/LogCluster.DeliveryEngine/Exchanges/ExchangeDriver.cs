@@ -128,7 +128,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     /// <summary>Runs a turn if the last one is replicated, and returns how long the exchange may sleep then.</summary>
     private TimeSpan Work(Exchange exchange)
     {
-        var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Rules.WaitsForCommit;
+        var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Failpoints.WaitsForCommit;
         if (isReplicated)
             exchange.OnReplicated();
         CleanWithoutReplicas();
@@ -190,7 +190,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         {
             var highWatermark = partition.HighWatermark.Current;
             if (_needed.HighWatermark != highWatermark)
-                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(), highWatermark, services.Rules));
+                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(), highWatermark, services.Failpoints));
             return _needed.Offset;
         });
     }
@@ -199,7 +199,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     private Exchange Load()
     {
-        var store = new LogStore(NewBlobLog(), services.Rules);
+        var store = new LogStore(NewBlobLog(), services.Failpoints);
         if (store.IsIncomplete)
             services.Runtime.Failures.Report(
                 FailureDomain.Partition,

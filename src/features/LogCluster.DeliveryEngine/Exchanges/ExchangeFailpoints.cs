@@ -9,7 +9,7 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// </summary>
 public class ExchangeFailpoints : StoreFailpoints
 {
-    public static readonly ExchangeFailpoints Right = new();
+    public static readonly ExchangeFailpoints None = new();
 
     /// <summary>Unread records may cancel a message, so the time of an exchange stands at the last record that it has read.</summary>
     public virtual long HorizonMs(long wallClockMs, long readUpToMs) => Math.Min(wallClockMs, readUpToMs);
@@ -22,7 +22,7 @@ public class ExchangeFailpoints : StoreFailpoints
     /// <summary>A shipment leaves only when every successor will know of it.</summary>
     public virtual bool WaitsForCommit => true;
 
-    public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.Right;
+    public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.None;
 
     /// <summary>Retention must spare the tables and roots that the store still needs.</summary>
     public virtual long DeletableBelow(long retainedFrom, long neededFrom) => Math.Min(retainedFrom, neededFrom);

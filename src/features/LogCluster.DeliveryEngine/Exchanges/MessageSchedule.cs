@@ -115,9 +115,9 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         state.InDoubt += counted >= MessageState.InDoubt ? change : 0;
         state.Abandoned += counted == MessageState.Abandoned ? change : 0;
         // An older node drops these two counts, but keeps the messages.
-        if (message.Standing == (sbyte)CronStanding.Suspended)
+        if (message.Standing == (sbyte)CronAuthorization.Suspended)
             state.SuspendedCrons = Math.Max(0, state.SuspendedCrons + change);
-        if (message.Standing == (sbyte)CronStanding.Ownerless)
+        if (message.Standing == (sbyte)CronAuthorization.Ownerless)
             state.OwnerlessCrons = Math.Max(0, state.OwnerlessCrons + change);
         Invariant.Check(state.Delayed >= 0 && state.Prepared >= state.InDoubt && state.InDoubt >= state.Abandoned && state.Abandoned >= 0);
     }

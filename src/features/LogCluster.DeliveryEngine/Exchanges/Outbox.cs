@@ -94,7 +94,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public void StartShipping()
     {
-        _shipper ??= new(this, services.Producer, exchange.Rules.Shipping, services.Time);
+        _shipper ??= new(this, services.Producer, exchange.Failpoints.Shipping, services.Time);
         all.Steps.Watch(_shipper.ShipAllAsync());
     }
 
@@ -139,7 +139,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var owners = services.Producer.Owners;
         if (
             _target is not null
-            && owners.FindDenial(Owner, StandingWork.RightsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
+            && owners.FindDenial(Owner, StandingWork.PermissionsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
         )
         {
             WaitReason = WaitReasons.TargetDenied(denial);
@@ -279,7 +279,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private Delivery Fit(Delivery delivery)
     {
         var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Key.High}:{delivery.Message.DueMs}" : null;
-        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, WaitReasons.Missing);
+        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Failpoints.Shipping)
+            ?? (delivery.Record, WaitReasons.Missing);
         if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
             record = _target?.Compress(record, codec) ?? record;
         return delivery with { Record = record, Refusal = refusal };

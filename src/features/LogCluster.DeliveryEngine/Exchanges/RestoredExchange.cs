@@ -14,7 +14,7 @@ public static class RestoredExchange
     /// </summary>
     public static void Rewind(Partition partition, LeaderEpoch epoch, long stateOffset, ExchangeServices services)
     {
-        var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Rules, stateOffset);
+        var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Failpoints, stateOffset);
         var state = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
         state.Outboxes.ForEach(outbox => outbox.InFlight = null);
         (state.SourceId, state.SourceEpoch) = (Uuid.Zero, LeaderEpoch.None.Value);

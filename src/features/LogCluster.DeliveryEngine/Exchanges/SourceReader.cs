@@ -56,7 +56,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
     private void FetchIfAllowed()
     {
         var owner = exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(_source.Topic));
-        if (services.Producer.Owners.FindDenial(owner, new TopicRight(AclOperation.Read, _source.Topic)) is { } denial)
+        if (services.Producer.Owners.FindDenial(owner, new TopicPermission(AclOperation.Read, _source.Topic)) is { } denial)
             WaitReason = WaitReasons.SourceDenied(denial);
         else
             steps.Watch(FetchAsync(owner, State.SourceId, State.SourcePosition));

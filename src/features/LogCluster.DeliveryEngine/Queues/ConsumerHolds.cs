@@ -10,9 +10,9 @@ namespace LogCluster.DeliveryEngine.Queues;
 public sealed class ConsumerHolds
 {
     private readonly DeliveryWindow _window;
-    private readonly QueueFailpoints _rules;
+    private readonly QueueFailpoints _failpoints;
 
-    internal ConsumerHolds(DeliveryWindow window, QueueFailpoints rules) => (_window, _rules) = (window, rules);
+    internal ConsumerHolds(DeliveryWindow window, QueueFailpoints failpoints) => (_window, _failpoints) = (window, failpoints);
 
     /// <summary>The number of records that consumers hold.</summary>
     public int UnackedCount { get; private set; }
@@ -46,13 +46,13 @@ public sealed class ConsumerHolds
 
     /// <summary>Whether a client may have got the record before.</summary>
     public bool IsRedelivery(OpenRecord record) =>
-        record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _rules.FlagsInherited);
+        record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _failpoints.FlagsInherited);
 
     /// <summary>False if the record must wait until the driver has stored the <see cref="DeliveryMarks"/>.</summary>
     public bool TryReserve(OpenRecord record)
     {
         AttemptCount++;
-        return !_rules.WaitsForDeliveryMarks || _window.Marks?.TryReserve(record, _window.MonotonicMs) != false;
+        return !_failpoints.WaitsForDeliveryMarks || _window.Marks?.TryReserve(record, _window.MonotonicMs) != false;
     }
 
     /// <summary>Hands over the next available record, which the caller has reserved.</summary>

@@ -59,7 +59,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>Ships whenever records have died, until the share partition closes.</summary>
     public async Task RunAsync()
     {
-        var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
+        var shipper = new Shipper(this, services.Producer, services.Failpoints.Shipping, services.Time);
         for (var seen = 0L; await queue.DeadLettersPending.WaitAsync(seen, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
         {
             seen = queue.DeadLettersPending.Version;
@@ -185,10 +185,10 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     /// <summary>A copy shows the record to the readers of another topic, so the owner must be allowed to read it.</summary>
     private string? FindDenial() =>
-        services.Producer.Owners.FindDenial(Owner, new TopicRight(AclOperation.Write, Topic))
+        services.Producer.Owners.FindDenial(Owner, new TopicPermission(AclOperation.Write, Topic))
         ?? (
             _settings.CopiesRecords
-                ? services.Producer.Owners.FindDenial(Owner, new TopicRight(AclOperation.Read, queue.Source.TopicPartition.Topic))
+                ? services.Producer.Owners.FindDenial(Owner, new TopicPermission(AclOperation.Read, queue.Source.TopicPartition.Topic))
                 : null
         );
 
@@ -220,7 +220,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             && services.Producer.Owners.HasAuthorizer
             && services.Config.Effective(PrefixKey).Source == ConfigSource.Default;
         var prefix = isFree ? "" : services.Config.ErrorsDeadletterqueueTopicNamePrefix ?? "";
-        if (!name.StartsWith(prefix, StringComparison.Ordinal) || InternalTopic.Find(name, services.Image) is not null)
+        if (!name.StartsWith(prefix, StringComparison.Ordinal) || SystemTopic.Find(name, services.Image) is not null)
             return WaitReasons.WrongPrefix($"{prefix} ({PrefixKey})");
         return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
     }
@@ -287,7 +287,8 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     {
         var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
         var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. trail, .. HeadersOf(letter)]);
-        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping) ?? (record, null);
+        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Failpoints.Shipping)
+            ?? (record, null);
     }
 
     private int EpochOf(QueueNotes.DeadLetter letter) => queue.Source.Log.LeaderEpochs.EpochAt(letter.Offset).Value;

@@ -47,7 +47,7 @@ public sealed class DeliveryWindow
     /// <summary>Limits the wait of an expired record for a busy consumer, because no record behind it can expire meanwhile.</summary>
     private const int ReservationMsMax = 120_000;
 
-    private readonly QueueFailpoints _rules;
+    private readonly QueueFailpoints _failpoints;
     private readonly IQueueObserver _observer;
     private readonly Backlog _backlog;
 
@@ -68,9 +68,15 @@ public sealed class DeliveryWindow
 
     /// <summary>Continues the state that a former leader has stored.</summary>
     /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
-    public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueFailpoints rules, IQueueObserver observer)
+    public DeliveryWindow(
+        ShareState stored,
+        long? logEndOffset,
+        QueueSettings settings,
+        QueueFailpoints failpoints,
+        IQueueObserver observer
+    )
     {
-        (_rules, _observer, Settings) = (rules, observer, settings);
+        (_failpoints, _observer, Settings) = (failpoints, observer, settings);
         var declared =
             settings.IsDeclared && stored.Notes is { Declared.IsEmpty: false } notes
                 ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
@@ -79,10 +85,10 @@ public sealed class DeliveryWindow
         _backlog =
             settings.Scan.PriorityMax > 0 && logEndOffset is { } end
                 ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, end))
-                : new OffsetBacklog(stored, rules);
+                : new OffsetBacklog(stored, failpoints);
         _available = new(settings.Scan.PriorityMax);
-        Members = new(this, stored, rules);
-        Consumers = new(this, rules);
+        Members = new(this, stored, failpoints);
+        Consumers = new(this, failpoints);
         Dead.TotalCount = stored.Notes?.Dead ?? 0;
         foreach (var (offset, reason, isRouted) in Dead.Restore(declared))
         {
@@ -112,7 +118,7 @@ public sealed class DeliveryWindow
     public DeliveryMarks? Marks { get; init; }
 
     /// <summary>All records below this offset are done.</summary>
-    public long StartOffset => _rules.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
+    public long StartOffset => _failpoints.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
 
     /// <summary>The record to admit next. It may lie beyond the end of the log.</summary>
     public long NextOffset => _backlog.NextOffset;
@@ -268,7 +274,7 @@ public sealed class DeliveryWindow
         _byOffset.Add(record.Offset, _open.AddLast(record));
         _largestBodyBytes = Math.Max(_largestBodyBytes, record.Facts.BodyBytes);
         ContentBytes += record.ResidentBytes;
-        if (record.State != RecordState.Archiving && _rules.WaitsForEarlierOfKey)
+        if (record.State != RecordState.Archiving && _failpoints.WaitsForEarlierOfKey)
             _keys.Append(record);
         if (record.State != RecordState.Blocked)
             return;
@@ -280,7 +286,7 @@ public sealed class DeliveryWindow
         else if (record.Offset < (_backlog as OffsetBacklog)?.RewoundFromOffset)
             Offer(record, afterMs: 0);
         else
-            Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+            Offer(record, _failpoints.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
     }
 
     /// <summary>
@@ -294,7 +300,7 @@ public sealed class DeliveryWindow
     public bool DropSurplus()
     {
         var hasDropped = false;
-        while (Settings.Length is { DropsHead: true } && NextAvailable() is { } record && _rules.IsTooLong(KnownRoom))
+        while (Settings.Length is { DropsHead: true } && NextAvailable() is { } record && _failpoints.IsTooLong(KnownRoom))
         {
             // A record that has arrived since the last delivery belongs to the consumer that waits.
             if (Consumers.IsWaiting)
@@ -411,9 +417,9 @@ public sealed class DeliveryWindow
     {
         Move(record, RecordState.Acquired);
         Marks?.OnSeen(record);
-        if (_rules.StoresDeliveries)
+        if (_failpoints.StoresDeliveries)
             _backlog.Record(
-                new(record.Offset, record.Offset, DeliveryState.Available, (short)_rules.StoredCountWhileHeld(record.DeliveryCount))
+                new(record.Offset, record.Offset, DeliveryState.Available, (short)_failpoints.StoredCountWhileHeld(record.DeliveryCount))
             );
     }
 
@@ -505,14 +511,14 @@ public sealed class DeliveryWindow
 
     internal bool IsEarly(OpenRecord record) => _early.Count > 0 && _early.ContainsKey(record.Offset);
 
-    private bool HasAttemptsLeft(OpenRecord record) => _rules.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+    private bool HasAttemptsLeft(OpenRecord record) => _failpoints.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
 
     private bool IsExpired(OpenRecord record) => ExpiryOf(record, roomSinceMs: long.MaxValue) <= _wallClockMs;
 
     /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
     private long ExpiryOf(OpenRecord record, long roomSinceMs)
     {
-        var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
+        var ttlMs = _failpoints.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
         var startMs = record.Facts.TimestampMs;
         if (SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ReservationMsMax - startMs)
             return long.MaxValue;

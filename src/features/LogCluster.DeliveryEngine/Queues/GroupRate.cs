@@ -57,7 +57,7 @@ public sealed class GroupRate(string groupId, QueueServices services)
     {
         var request = new ShareGroupDescribeRequest { GroupIds = [groupId] };
         var described = await services.Router.CallAsync(
-            services.Router.ShardOf(InternalTopic.Offsets, groupId),
+            services.Router.ShardOf(SystemTopic.Offsets, groupId),
             () => services.Groups.DescribeAsync(request),
             async leader =>
             {

@@ -9,7 +9,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public class QueueFailpoints
 {
-    public static readonly QueueFailpoints Right = new();
+    public static readonly QueueFailpoints None = new();
 
     /// <summary>A member whose lock has expired must not decide about a record that another one works on.</summary>
     public virtual bool MayAcknowledge(string holder, string member) => holder == member;
@@ -55,5 +55,5 @@ public class QueueFailpoints
     /// <summary>The state does not say when a back-off or a lock began, so a new leader waits for a whole one.</summary>
     public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
 
-    public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.Right;
+    public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.None;
 }

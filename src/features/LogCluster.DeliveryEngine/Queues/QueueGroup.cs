@@ -101,7 +101,7 @@ public sealed record QueueServices(
     InternalProducer Producer,
     LeaderRouter Router,
     IQueueDeclarations Declarations,
-    QueueFailpoints Rules
+    QueueFailpoints Failpoints
 )
 {
     public BatchExcerpts Excerpts { get; } = new(Runtime.Budgets.Queues, Runtime.Time);

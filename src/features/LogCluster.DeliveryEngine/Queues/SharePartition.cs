@@ -94,7 +94,7 @@ public sealed class SharePartition : IOffsetWaiter
     {
         (Group, Source, _services) = (group, partition, services);
         Key = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
-        Log = new(partition, services.Excerpts, services.Rules, loaded: this);
+        Log = new(partition, services.Excerpts, services.Failpoints, loaded: this);
         _memory = new(services.Runtime.Budgets.Queues.ShareOf(group.Settings.Payer));
         _feeder = new(Log, _memory);
         _state = new(this, services);
@@ -169,7 +169,7 @@ public sealed class SharePartition : IOffsetWaiter
             else
                 await _watch.WaitAsync(Use(ScheduleLoop), Use(WaitsForRecords));
         }
-        var hasCoordinator = _services.Image.FindTopic(InternalTopic.ShareState.Name) is not null;
+        var hasCoordinator = _services.Image.FindTopic(SystemTopic.ShareState.Name) is not null;
         NeedsSuccessor =
             hasCoordinator && (error is ErrorCode.None or ErrorCode.FencedStateEpoch || ShareStateStore.IsRetriableWrite(error));
         if (_window is null)

@@ -107,8 +107,8 @@ public sealed class ShareRound : IOffsetWaiter
 
     /// <summary>Waits until some partition has records or an error. The client's quota may lower the limit of bytes.</summary>
     /// <param name="requestBytes">The size of the request, which a long wait holds in memory.</param>
-    /// <param name="hurry">Ends the wait as its timeout would.</param>
-    public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes, CancellationToken hurry = default)
+    /// <param name="completeNow">Ends the wait as its timeout would.</param>
+    public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes, CancellationToken completeNow = default)
     {
         limits = limits with { Bytes = Math.Clamp(limits.Bytes, 0, Math.Min(BytesMax, _node.Quotas.FetchBytesMax(_client))) };
         using var wait = BudgetedWait.Begin(
@@ -120,13 +120,13 @@ public sealed class ShareRound : IOffsetWaiter
             requestBytes
         );
         var startedAt = _node.Time.GetTimestamp();
-        while (!_session.IsEnded && !_node.Quotas.HasFetchDebt(_client))
+        while (!_session.IsEnded && !_node.Quotas.IsOverFetchQuota(_client))
         {
             AcquireOnce(limits);
             var left = wait.Time - _node.Time.GetElapsedTime(startedAt);
             if (
                 left <= TimeSpan.Zero
-                || hurry.IsCancellationRequested
+                || completeNow.IsCancellationRequested
                 || _watched.Count == 0
                 || _outcomes.Values.Any(outcome => outcome.Taken is not null || outcome.Error != ErrorCode.None)
             )
@@ -134,7 +134,7 @@ public sealed class ShareRound : IOffsetWaiter
             foreach (var outcome in _outcomes.Values)
                 outcome.StoringAcknowledgements ??= outcome.Acknowledged?.StoreAsync();
             var seen = _wakes.Version;
-            using var wake = hurry.Register(static round => ((ShareRound)round!).Signal(WaitOutcome.Interrupted), this);
+            using var wake = completeNow.Register(static round => ((ShareRound)round!).Signal(WaitOutcome.Interrupted), this);
             var longest = _lacksTokens ? GroupRate.Pause : ShortWaitMax;
             var watches = _lacksTokens ? [] : Watch();
             await Task.Yield();

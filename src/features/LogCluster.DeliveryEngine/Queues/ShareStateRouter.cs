@@ -12,7 +12,7 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
     private const ErrorCode Unreachable = ErrorCode.CoordinatorNotAvailable;
 
     /// <summary>The first group of a cluster creates the topic, whose leaders need a moment.</summary>
-    private static readonly TimeSpan InitializePatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan InitializeTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
 
     public Task<ErrorCode> InitializeAsync(ShareKey key, int stateEpoch, long startOffset) =>
@@ -25,10 +25,10 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
     {
         var error = Unreachable;
         var startedAt = time.GetTimestamp();
-        await router.RetryAsync(FirstPause, InitializePatience / 4, async () =>
+        await router.RetryAsync(FirstPause, InitializeTimeout / 4, async () =>
         {
             error = await TryReplaceAsync(key, stateEpoch, startOffset, skippedOffset);
-            return !error.IsRetriable() || time.GetElapsedTime(startedAt) > InitializePatience;
+            return !error.IsRetriable() || time.GetElapsedTime(startedAt) > InitializeTimeout;
         });
         return error;
     }
@@ -158,7 +158,7 @@ public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router
             ShardOf(key) is null ? ErrorCode.None : Unreachable
         );
 
-    private TopicPartition? ShardOf(ShareKey key) => router.ShardOf(InternalTopic.ShareState, key.ToString());
+    private TopicPartition? ShardOf(ShareKey key) => router.ShardOf(SystemTopic.ShareState, key.ToString());
 
     private static WriteShareGroupStateRequest.PartitionData DataOf(ShareKey key, ShareState change) =>
         new()

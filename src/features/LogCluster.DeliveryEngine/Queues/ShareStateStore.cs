@@ -46,7 +46,8 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
                 queue.Source.TopicPartition,
                 "it has no state there; if that lasts, stop its members and reset its offsets"
             );
-        var divergence = error == ErrorCode.None && services.Rules.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;
+        var divergence =
+            error == ErrorCode.None && services.Failpoints.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;
         if (divergence is { } offset)
             (error, state) = await TruncateAsync(state, offset);
         if (error != ErrorCode.None)
@@ -121,7 +122,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
             state.Notes?.DeliveryMarks is { } stored && stored.Count == priorityCount
                 ? stored.Select(mark => Math.Min(mark, endOffset))
                 : Enumerable.Repeat(isFirst ? 0 : endOffset, priorityCount);
-        var window = new DeliveryWindow(state with { StartOffset = startOffset }, endOffset, settings, services.Rules, queue.Group)
+        var window = new DeliveryWindow(state with { StartOffset = startOffset }, endOffset, settings, services.Failpoints, queue.Group)
         {
             Marks = settings.IsDeclared ? new(marks) : null,
             SuspendsExpiry = queue.Source.Settings.SuspendsExpiry,

@@ -52,7 +52,7 @@ internal static class CronAuthors
 }
 
 /// <summary>The result of checking the author of a cron message. The numbers are stored.</summary>
-internal enum CronStanding : sbyte
+internal enum CronAuthorization : sbyte
 {
     Allowed = 0,
 

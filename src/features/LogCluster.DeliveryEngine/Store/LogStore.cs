@@ -33,7 +33,7 @@ internal sealed class LogStore
     private const long TableBytes = 64;
 
     private readonly BlobLog _blobs;
-    private readonly StoreFailpoints _rules;
+    private readonly StoreFailpoints _failpoints;
     private readonly SortedDictionary<string, SortedTree> _trees = new(StringComparer.Ordinal);
     private readonly List<StoreRoot.Change> _changes = [];
     private readonly SharedEntries _shared;
@@ -49,10 +49,10 @@ internal sealed class LogStore
     private bool _wantsCheckpoint;
 
     /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
-    public LogStore(BlobLog blobs, StoreFailpoints rules, long belowOffset = long.MaxValue)
+    public LogStore(BlobLog blobs, StoreFailpoints failpoints, long belowOffset = long.MaxValue)
     {
         _blobs = blobs;
-        _rules = rules;
+        _failpoints = failpoints;
         _shared = new(blobs);
         Address = blobs.FindLastRoot(belowOffset);
         NeededFromOffset = blobs.StartOffset;
@@ -131,7 +131,7 @@ internal sealed class LogStore
     public SortedTree Tree(string name, bool isHashed = false)
     {
         if (!_trees.TryGetValue(name, out var tree))
-            _trees[name] = tree = new(name, _blobs, _changes, _rules);
+            _trees[name] = tree = new(name, _blobs, _changes, _failpoints);
         tree.IsHashed |= isHashed;
         return tree;
     }

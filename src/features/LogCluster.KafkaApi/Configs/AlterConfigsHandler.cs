@@ -262,7 +262,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     /// <summary>AlterConfigs removes the keys that it does not name.</summary>
     /// <summary>Rejects the loss of a required setting before forwarding, because a Kafka controller would accept it.</summary>
     private Fault? FaultOfSystemTopic(RequestedChange change) =>
-        InternalTopic
+        SystemTopic
             .Find(change.Resource.Name, metadata.Current)
             ?.FaultOfSettings(
                 (key, required) =>

@@ -95,12 +95,12 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
             .. from setting in image.ConfigsOf(resource)
             from topic in StandingWork.TopicsOf(setting.Key, setting.Value).Distinct(StringComparer.Ordinal)
             let owner = image.Owners.Of(resource).GetValueOrDefault(topic)
-            let rights = StandingWork.RightsFor(resource, setting.Key, topic, source)
+            let permissions = StandingWork.PermissionsFor(resource, setting.Key, topic, source)
             select new DescribeConfigsResponse.Ownership
             {
                 Topic = topic,
                 Owner = $"{owner?.Principal}",
-                Denial = owner is null ? "" : new Access(authorizer, owner, $"{Key}").FindDenial(rights, isAudited: false) ?? "",
+                Denial = owner is null ? "" : new Access(authorizer, owner, $"{Key}").FindDenial(permissions, isAudited: false) ?? "",
             },
         ];
     }

@@ -111,12 +111,12 @@ internal static class CoordinatorRoutes
             Route.Of<DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse>(DescribeShareOffsetsAsync),
         ];
 
-    private static InternalTopic Groups => InternalTopic.Offsets;
+    private static SystemTopic Groups => SystemTopic.Offsets;
 
-    private static InternalTopic Transactions => InternalTopic.Transactions;
+    private static SystemTopic Transactions => SystemTopic.Transactions;
 
     /// <summary>Creates a route that forwards the whole request to its key's coordinator. Without a key it is served locally.</summary>
-    private static Route OfOne<TRequest, TResponse>(InternalTopic kind, Func<TRequest, string?> keyOf, Func<TRequest, TResponse> lost)
+    private static Route OfOne<TRequest, TResponse>(SystemTopic kind, Func<TRequest, string?> keyOf, Func<TRequest, TResponse> lost)
         where TRequest : class, IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse> =>
         Route.Of<TRequest, TResponse>(async call =>
@@ -125,7 +125,7 @@ internal static class CoordinatorRoutes
 
     /// <summary>Creates a route that splits a list of keys by coordinator and merges the results.</summary>
     private static Route OfMany<TRequest, TResponse, TResult>(
-        InternalTopic kind,
+        SystemTopic kind,
         Func<TRequest, List<string>> keysOf,
         Action<TRequest, List<string>> setKeys,
         Func<TResponse, List<TResult>> resultsOf,

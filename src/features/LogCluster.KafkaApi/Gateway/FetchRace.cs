@@ -46,12 +46,12 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
         await UntilAsync(() => _completeNow.IsCancellationRequested || runs.TrueForAll(run => run.Response.IsCompleted), wait);
 
         _completeNow.Cancel();
-        var hurriedAt = Time.GetTimestamp();
+        var signaledAt = Time.GetTimestamp();
         foreach (var (part, _) in runs.Where(run => !run.Response.IsCompleted))
             part.Link?.CompleteFetchNow();
         foreach (var (part, response) in runs)
         {
-            if (part.Link is not { } link || await AwaitAsync(link, response, hurriedAt, mayDropLate))
+            if (part.Link is not { } link || await AwaitAsync(link, response, signaledAt, mayDropLate))
                 part.Response = await response;
         }
 
@@ -68,10 +68,10 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
     }
 
     /// <summary>Waits for a response during the grace period. Returns false if the fetch continues without it.</summary>
-    private async ValueTask<bool> AwaitAsync(UpstreamConnection link, Task response, long hurriedAt, bool mayDropLate)
+    private async ValueTask<bool> AwaitAsync(UpstreamConnection link, Task response, long signaledAt, bool mayDropLate)
     {
         var grace = TimeSpan.FromMilliseconds(GraceMs);
-        await UntilAsync(() => response.IsCompleted, grace + (2 * link.FetchDelay) - Time.GetElapsedTime(hurriedAt));
+        await UntilAsync(() => response.IsCompleted, grace + (2 * link.FetchDelay) - Time.GetElapsedTime(signaledAt));
 
         // A response that waits for memory is not late.
         while (!response.IsCompleted && call.Budget.IsExhausted)
@@ -85,7 +85,7 @@ internal sealed class FetchRace<TRequest, TResponse>(SplitCall<TRequest, TRespon
         async Task MeasureAsync()
         {
             await response;
-            link.FetchDelay = Time.GetElapsedTime(hurriedAt);
+            link.FetchDelay = Time.GetElapsedTime(signaledAt);
         }
     }
 

@@ -54,7 +54,7 @@ internal static class FetchRoute
             part.Response is { ErrorCode: ErrorCode.None } given ? given : Lost(omitsLost ? [] : part.Request.Topics)
         );
         var partitions = responses.SelectMany(one => one.Responses).SelectMany(topic => topic.Partitions).ToList();
-        Trim(partitions, bytesMax, isInDebt: quotas.HasFetchDebt(call.Payer));
+        Trim(partitions, bytesMax, isOverQuota: quotas.IsOverFetchQuota(call.Payer));
         Invariant.Check(BytesOf(partitions) <= bytesMax || partitions.Count(one => one.Records.Length > 0) == 1);
         var inMemory = partitions.FindAll(one => one.Records.Region is null);
         if (!call.Gateway.Allowance.Admit(BytesOf(inMemory)))
@@ -64,12 +64,12 @@ internal static class FetchRoute
     }
 
     /// <summary>Drops the records that exceed the byte limit or the quota. Only the first partition may exceed the limit.</summary>
-    private static void Trim(List<FetchResponse.PartitionData> partitions, int bytesMax, bool isInDebt)
+    private static void Trim(List<FetchResponse.PartitionData> partitions, int bytesMax, bool isOverQuota)
     {
         var bytes = 0L;
         foreach (var partition in partitions)
         {
-            if (isInDebt || (bytes > 0 && bytes + partition.Records.Length > bytesMax))
+            if (isOverQuota || (bytes > 0 && bytes + partition.Records.Length > bytesMax))
                 DropRecords(partition);
             bytes += partition.Records.Length;
         }

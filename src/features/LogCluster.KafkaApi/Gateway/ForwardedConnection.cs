@@ -15,7 +15,7 @@ namespace LogCluster.KafkaApi.Gateway;
 /// </summary>
 internal sealed class ForwardedConnection(GatewayNode node, Connection connection, ForwardedClient client)
 {
-    private readonly FetchTurn _turn = new(node, connection, router: null);
+    private readonly FetchSequencer _turn = new(node, connection, router: null);
 
     /// <summary>
     /// Handles the handshake in which a gateway identifies its client. It requires CLUSTER_ACTION and the inter-broker listener, and is

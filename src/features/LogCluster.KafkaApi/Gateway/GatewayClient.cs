@@ -17,7 +17,7 @@ namespace LogCluster.KafkaApi.Gateway;
 internal sealed class GatewayClient : IRequestRouter
 {
     private readonly Connection _connection;
-    private readonly FetchTurn _turn;
+    private readonly FetchSequencer _turn;
 
     /// <summary>The broker that an admin tool has selected; null for other clients.</summary>
     private NodeId? _named;

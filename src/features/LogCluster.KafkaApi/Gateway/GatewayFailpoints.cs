@@ -3,7 +3,7 @@ namespace LogCluster.KafkaApi.Gateway;
 /// <summary>Switches that inject bugs into the gateway. Only tests turn them off, to prove that their checks detect each bug.</summary>
 public sealed record GatewayFailpoints
 {
-    public static readonly GatewayFailpoints Right = new();
+    public static readonly GatewayFailpoints None = new();
 
     /// <summary>Waits for a stalled broker's produce response. Otherwise the broker appends both the batch and its retry.</summary>
     public bool WaitsForStalledProduce { get; init; } = true;

@@ -189,7 +189,7 @@ internal static class ShareRoutes
     /// <summary>Divides the record and byte limits among the leaders. Returns the maximum wait in milliseconds.</summary>
     private static int DivideLimits(SplitCall<ShareFetchRequest, ShareFetchResponse> call, List<Leg> legs, int bytesMax)
     {
-        var recordsMax = call.Node.Quotas.HasFetchDebt(call.Payer) ? 0 : Math.Max(call.Request.MaxRecords, 0);
+        var recordsMax = call.Node.Quotas.IsOverFetchQuota(call.Payer) ? 0 : Math.Max(call.Request.MaxRecords, 0);
         var readers = call.Gateway.Rotate(legs.FindAll(leg => leg.Session.Partitions.Count > 0));
         foreach (var (index, leg) in readers.Index())
         {

@@ -71,7 +71,7 @@ internal sealed class SplitCall<TRequest, TResponse>(
             ? placed.Leader
             : Node.Self;
 
-    public NodeId CoordinatorOf(InternalTopic kind, string? key) =>
+    public NodeId CoordinatorOf(SystemTopic kind, string? key) =>
         key is not null && Image.FindTopic(kind.Name) is { } topic
             ? LeaderOf(topic, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
             : Node.Self;

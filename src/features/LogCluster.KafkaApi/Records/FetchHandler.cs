@@ -56,7 +56,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         if (error != ErrorCode.None)
             return new FetchResponse { ErrorCode = error };
         using var targets = session is null ? TargetsOf(request) : null;
-        using var hurry = context.EarlyCompletion.Register(static waiting => ((FetchTargets?)waiting)?.Interrupt(), targets);
+        using var completeNow = context.EarlyCompletion.Register(static waiting => ((FetchTargets?)waiting)?.Interrupt(), targets);
         context.ReleaseRequest();
         try
         {

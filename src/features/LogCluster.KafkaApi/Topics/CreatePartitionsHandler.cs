@@ -36,7 +36,7 @@ public sealed class CreatePartitionsHandler(ControllerClient controller, Metadat
         return response;
     }
 
-    private Fault? FaultOf(string topic) => InternalTopic.Find(topic, metadata.Current)?.RepartitionFault;
+    private Fault? FaultOf(string topic) => SystemTopic.Find(topic, metadata.Current)?.RepartitionFault;
 
     private static CreatePartitionsResponse.CreatePartitionsTopicResult Refuse(string topic, Fault fault) =>
         new()

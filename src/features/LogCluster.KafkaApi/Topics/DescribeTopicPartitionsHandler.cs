@@ -100,7 +100,7 @@ public sealed class DescribeTopicPartitionsHandler(MetadataCache metadata, NodeC
         {
             Name = topic.Name,
             TopicId = topic.Id,
-            IsInternal = InternalTopic.IsInternalName(topic.Name),
+            IsInternal = SystemTopic.IsInternalName(topic.Name),
             TopicAuthorizedOperations = operations,
             Partitions = [.. partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
         };

@@ -142,7 +142,7 @@ public sealed class MetadataHandler(
         {
             Name = topic.Name,
             TopicId = topic.Id,
-            IsInternal = InternalTopic.IsInternalName(topic.Name),
+            IsInternal = SystemTopic.IsInternalName(topic.Name),
             Partitions = [.. topic.Partitions.Select(partition => Describe(image, partition.Key, partition.Value))],
         };
 

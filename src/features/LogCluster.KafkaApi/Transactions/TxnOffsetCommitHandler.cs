@@ -95,7 +95,7 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
     {
         if (!live.Current.TransactionPartitionVerificationEnable && version < AddingVersion)
             return ErrorCode.None;
-        if (metadata.Current.FindTopic(InternalTopic.Offsets.Name) is not { } topic)
+        if (metadata.Current.FindTopic(SystemTopic.Offsets.Name) is not { } topic)
             return ErrorCode.NotCoordinator;
         var partition = new TopicPartition(topic.Name, KeyPartitioner.PartitionOf(request.GroupId, topic.Partitions.Count));
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);

@@ -248,7 +248,7 @@ internal sealed class Attachment : ILinkReceiver
         if (monotonicMs >= _retryAtMs)
         {
             leader = Queue.LeaderOf(_partition, _session.Node);
-            _retryPauseMs = RetryPauses.After(_retryPauseMs);
+            _retryPauseMs = RetryDelays.After(_retryPauseMs);
             _retryAtMs = monotonicMs + _retryPauseMs;
         }
 
@@ -278,7 +278,7 @@ internal sealed class Attachment : ILinkReceiver
             ],
             IsForced = _session.IsForced,
         };
-        if (_session.Node.Rules.RepeatsSettlements)
+        if (_session.Node.Failpoints.RepeatsSettlements)
             update.Settled.InsertRange(0, _unstored.SelectMany(sent => sent.Settled));
         _unstored.Clear();
         // A message that was requeued may be with the client again.

@@ -227,7 +227,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     {
         if (report.Deliveries.Count == 0 || channel.HasFailed)
             return;
-        session.Rights.RequireReading(attachment.Queue);
+        session.Permissions.RequireReading(attachment.Queue);
         var monotonicMs = Node.MonotonicMs;
         foreach (var message in report.Deliveries)
         {

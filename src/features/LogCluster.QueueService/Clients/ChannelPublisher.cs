@@ -22,7 +22,7 @@ internal sealed class ChannelPublisher
     private readonly List<string> _keys = [];
 
     /// <summary>The in-flight publishes, each with its confirm sequence number, or 0 without confirms.</summary>
-    private readonly Queue<(Publication Publication, ulong Number, int InflowBytes)> _underWay = new();
+    private readonly Queue<(Publication Publication, ulong Number, int InboundBytes)> _underWay = new();
 
     private ReplySender? _replies;
     private ulong _lastNumber;
@@ -66,7 +66,7 @@ internal sealed class ChannelPublisher
         }
         else
         {
-            Send(routed, (_session.InboundLimiter.Budget, bytes), inflowBytes: bytes);
+            Send(routed, (_session.InboundLimiter.Budget, bytes), inboundBytes: bytes);
         }
 
         Node.Quotas.ChargeProduced(
@@ -91,12 +91,12 @@ internal sealed class ChannelPublisher
                 .SelectMany(routed => routed.Exchange is null ? routed.Queues : (IEnumerable<Destination>)[routed.Exchange])
                 .Distinct()
         )
-            _session.Rights.Require(entry, AclOperation.Write, entry is AmqpQueue queue ? queue.DirectProtection : entry.Protection);
+            _session.Permissions.Require(entry, AclOperation.Write, entry is AmqpQueue queue ? queue.DirectProtection : entry.Protection);
         var hasLostQueue = _transaction.Exists(routed => routed.Queues.Exists(queue => _session.Topology.FindQueue(queue.Id) is null));
         foreach (var routed in _transaction)
         {
             _transactionMemory.Budget.Charge(routed.Message.MemoryBytes);
-            Send(routed, (_transactionMemory.Budget, routed.Message.MemoryBytes), inflowBytes: 0);
+            Send(routed, (_transactionMemory.Budget, routed.Message.MemoryBytes), inboundBytes: 0);
         }
 
         Rollback();
@@ -116,7 +116,7 @@ internal sealed class ChannelPublisher
     {
         Rollback();
         while (_underWay.TryDequeue(out var sent))
-            _session.InboundLimiter.ReleaseMessage(sent.InflowBytes);
+            _session.InboundLimiter.ReleaseMessage(sent.InboundBytes);
     }
 
     /// <summary>Confirms the messages that are done, with one call for each run of equal outcomes.</summary>
@@ -130,7 +130,7 @@ internal sealed class ChannelPublisher
             for (; _underWay.TryPeek(out var next) && next.Publication.IsDone && next.Publication.IsRefused == isRefused; count++)
             {
                 last = _underWay.Dequeue();
-                _session.InboundLimiter.ReleaseMessage(last.InflowBytes);
+                _session.InboundLimiter.ReleaseMessage(last.InboundBytes);
             }
 
             _progressMs = Node.MonotonicMs;
@@ -199,7 +199,7 @@ internal sealed class ChannelPublisher
         var properties = message.Properties;
         if (properties.Bytes.Length > MessageProperties.BytesMax)
             throw AmqpException.Precondition($"the properties of a message may have at most {MessageProperties.BytesMax} bytes");
-        if (properties.UserId is { } user && user != _session.User && !_session.Rights.HasTag("impersonator"))
+        if (properties.UserId is { } user && user != _session.User && !_session.Permissions.HasTag("impersonator"))
             throw AmqpException.Precondition($"user_id property set to '{user}' but authenticated user was '{_session.User}'");
         if (properties is { Expiration: { } expiration, TtlMs: not <= QueueArguments.DurationMsMax })
             throw AmqpException.Precondition($"invalid expiration '{expiration}': it must be a number of milliseconds");
@@ -223,12 +223,12 @@ internal sealed class ChannelPublisher
         }
     }
 
-    private void Send(Routed routed, (MemoryBudget, int) memory, int inflowBytes)
+    private void Send(Routed routed, (MemoryBudget, int) memory, int inboundBytes)
     {
         var publication = new Publication(routed.Message, memory, _onDone);
         if (_underWay.Count == 0)
             _progressMs = Node.MonotonicMs;
-        _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inflowBytes));
+        _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inboundBytes));
         foreach (var queue in routed.Queues)
             _session.QueueFrontend.Writers.Write(queue, publication);
         if (routed.Replies is { } addresses)

@@ -22,7 +22,7 @@ internal class ClientSession
 #pragma warning restore MA0053
 {
     private readonly MemoryCharge _objects;
-    private readonly VirtualHostPermissions _hostRights;
+    private readonly VirtualHostPermissions _hostPermissions;
     private RequestUsage? _usage;
 
     /// <param name="user">The name that the property user-id of its messages must have.</param>
@@ -35,8 +35,8 @@ internal class ClientSession
         Strand = new(Node.Loop, owner);
         Alarm = new(Node.Time, Strand.Wake);
         Waits = new(Node, Alarm);
-        Rights = new(Node, connection.Caller);
-        _hostRights = new(frontend, connection.Caller);
+        Permissions = new(Node, connection.Caller);
+        _hostPermissions = new(frontend, connection.Caller);
         InboundLimiter = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
         OutboundLimiter = new(ShareOf(Node.Budgets.AmqpDeliveries), this);
         _objects = new(ShareOf(Node.Budgets.AmqpObjects));
@@ -58,7 +58,7 @@ internal class ClientSession
 
     public SessionWaits Waits { get; }
 
-    public SessionPermissions Rights { get; }
+    public SessionPermissions Permissions { get; }
 
     public InboundLimiter InboundLimiter { get; }
 
@@ -139,7 +139,7 @@ internal class ClientSession
     /// <summary>
     /// Throws unless the client still has a permission in its virtual host. Guards operations without a resource, such as direct replies.
     /// </summary>
-    public void RequireVirtualHost() => _hostRights.Require(VirtualHost);
+    public void RequireVirtualHost() => _hostPermissions.Require(VirtualHost);
 
     /// <summary>Returns the topic whose ACLs apply to a queue or exchange that does not exist yet.</summary>
     public Resource ResourceOf(string name, bool mustHash = false) =>
@@ -164,9 +164,9 @@ internal class ClientSession
     /// </summary>
     public T? GuardPassive<T>(T? found, string kind, string name)
         where T : Destination =>
-        !Rights.IsUnlimited
-        && _hostRights.HasPermissionIn(VirtualHost)
-        && Rights.AllowsWithPermission(AclOperation.Describe, found?.Protection ?? ProtectionOf(name))
+        !Permissions.IsUnlimited
+        && _hostPermissions.HasPermissionIn(VirtualHost)
+        && Permissions.AllowsWithPermission(AclOperation.Describe, found?.Protection ?? ProtectionOf(name))
             ? found
             : Guard(found, kind, name, AclOperation.Describe);
 
@@ -174,7 +174,7 @@ internal class ClientSession
     public AmqpQueue? FindDirectTarget(string name)
     {
         var queue = Topology.FindQueue(VirtualHost, name);
-        if (!Rights.IsUnlimited)
+        if (!Permissions.IsUnlimited)
             Require(
                 "queue",
                 name,
@@ -190,7 +190,7 @@ internal class ClientSession
     public AmqpQueue Readable(string name)
     {
         var queue = FindQueue(name, AclOperation.Read) ?? throw NotFound("queue", name);
-        Rights.RequireReading(queue);
+        Permissions.RequireReading(queue);
         return Unlocked(queue);
     }
 
@@ -210,14 +210,14 @@ internal class ClientSession
     private T? Guard<T>(T? found, string kind, string name, AclOperation operation)
         where T : Destination
     {
-        if (!Rights.IsUnlimited)
+        if (!Permissions.IsUnlimited)
             Require(kind, name, operation, found?.Protection ?? ProtectionOf(name));
         return found;
     }
 
     private void Require(string kind, string name, AclOperation operation, Protection target)
     {
-        if (Rights.FindDenial(operation, target) is { } denial)
-            throw Rights.Refusal(Destination.Describe(kind, name, VirtualHost), denial);
+        if (Permissions.FindDenial(operation, target) is { } denial)
+            throw Permissions.Refusal(Destination.Describe(kind, name, VirtualHost), denial);
     }
 }

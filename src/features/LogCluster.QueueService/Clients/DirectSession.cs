@@ -21,7 +21,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     private bool _hasEnded;
 
     // The results of the running call.
-    private TakenMessage? _taken;
+    private FetchedMessage? _taken;
     private bool _isRefused;
     private bool _isReturned;
 
@@ -52,7 +52,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     {
         using var link = Connect(frontend, caller, virtualHost, hasEveryPermission);
         var session = new DirectSession(frontend, link.Connection, virtualHost, user);
-        session._session.Rights.HasEveryPermission = hasEveryPermission;
+        session._session.Permissions.HasEveryPermission = hasEveryPermission;
         var running = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
         session._session.Strand.Post(() => running.SetResult(session.RunAsync(work)));
         try
@@ -77,7 +77,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     {
         using var link = Connect(frontend, caller, virtualHost, hasEveryPermission);
         var session = new DirectSession(frontend, link.Connection, virtualHost, user: "")._session;
-        session.Rights.HasEveryPermission = hasEveryPermission;
+        session.Permissions.HasEveryPermission = hasEveryPermission;
         check(session);
     }
 
@@ -120,7 +120,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     }
 
     /// <summary>Gets the first message of a queue and leaves it unacknowledged. Returns null if the queue is empty.</summary>
-    public async Task<TakenMessage?> TakeAsync(string queue)
+    public async Task<FetchedMessage?> TakeAsync(string queue)
     {
         _taken = null;
         await CallAsync(() => _consumers.TryGetAsync(queue, noAck: false));
@@ -224,4 +224,4 @@ internal sealed class DirectSession : IStrandOwner, IChannel
 
 /// <summary>A message fetched from the head of a queue.</summary>
 /// <param name="ReadyCount">The number of ready messages that remain in the queue.</param>
-internal sealed record TakenMessage(AmqpMessage Message, bool IsRedelivered, long ReadyCount);
+internal sealed record FetchedMessage(AmqpMessage Message, bool IsRedelivered, long ReadyCount);

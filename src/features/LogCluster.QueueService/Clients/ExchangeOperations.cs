@@ -64,9 +64,9 @@ internal readonly struct ExchangeOperations(ClientSession session)
             current.Alternate is { } other
             && session.Topology.FindExchange(session.VirtualHost, other) is { } alternate
             && !current.Owner.MayRoute(session.Node.Authorizer, current, alternate)
-            && new RouteOwner(session.Rights.AsOwner).MayRoute(session.Node.Authorizer, current, alternate)
+            && new RouteOwner(session.Permissions.AsOwner).MayRoute(session.Node.Authorizer, current, alternate)
         )
-            await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Rights.AsOwner });
+            await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Permissions.AsOwner });
     }
 
     /// <summary>Dry-runs an exchange declaration, and throws any error that this node can predict.</summary>
@@ -108,7 +108,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
         if (session.FindExchange(name, AclOperation.Delete) is not { } exchange)
             return;
         (await session.ChangeAsync(new TopologyRemoval { Id = exchange.Id, IfUnused = ifUnused })).ThrowIfRefused();
-        session.Rights.Audit($"deleted {exchange}");
+        session.Permissions.Audit($"deleted {exchange}");
     }
 
     /// <summary>Binds or unbinds a queue or an exchange.</summary>
@@ -134,7 +134,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
             Target = target.Id,
             Key = request.Key,
             Arguments = request.Arguments.Bytes,
-            Owner = session.Rights.AsOwner,
+            Owner = session.Permissions.AsOwner,
         };
         var known = session.Topology.FindBinding(binding);
         if (target is AmqpQueue queue && (known is not null || !request.Unbinds))
@@ -150,7 +150,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
 
         binding.Id = known?.Record.Id ?? default;
         (await session.ChangeAsync(request.Unbinds ? new TopologyRemoval { Id = binding.Id } : binding)).ThrowIfRefused();
-        session.Rights.Audit(request.Unbinds ? $"unbound {target} from {source}" : $"bound {target} to {source}");
+        session.Permissions.Audit(request.Unbinds ? $"unbound {target} from {source}" : $"bound {target} to {source}");
     }
 
     private static void RequireSame(AmqpExchange current, ExchangeRequest request)
@@ -205,10 +205,10 @@ internal readonly struct ExchangeOperations(ClientSession session)
             IsAutoDelete = request.AutoDelete,
             IsInternal = request.Internal,
             Arguments = request.Arguments.Bytes,
-            Owner = session.Rights.AsOwner,
+            Owner = session.Permissions.AsOwner,
         };
         (request.Type == DelayedExchanges.Type ? await CreateDelayedAsync(record) : await session.ChangeAsync(record)).ThrowIfRefused();
-        session.Rights.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
+        session.Permissions.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
     }
 
     /// <summary>
@@ -233,9 +233,9 @@ internal readonly struct ExchangeOperations(ClientSession session)
         var (delayed, due) = (session.ResourceOf($"{exchange}-delayed", mustHash), session.ResourceOf($"{exchange}-due", mustHash));
         var described = Destination.Describe(Kind, exchange, session.VirtualHost);
         var protection = session.ProtectionOf(exchange) with { Operation = AclOperation.Create };
-        session.Rights.RequireCreation(described, protection with { Resource = delayed }, delayed.Name, session.VirtualHost);
-        session.Rights.RequireCreation(described, protection with { Resource = due }, due.Name, session.VirtualHost);
-        session.Rights.Require(described, AclOperation.Read, protection with { Resource = Resource.Group(due.Name) });
+        session.Permissions.RequireCreation(described, protection with { Resource = delayed }, delayed.Name, session.VirtualHost);
+        session.Permissions.RequireCreation(described, protection with { Resource = due }, due.Name, session.VirtualHost);
+        session.Permissions.Require(described, AclOperation.Read, protection with { Resource = Resource.Group(due.Name) });
         return new()
         {
             VirtualHost = session.VirtualHost,

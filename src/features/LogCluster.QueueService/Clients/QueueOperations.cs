@@ -60,7 +60,7 @@ internal sealed class QueueOperations(ClientSession session)
     {
         var queue = session.Readable(name);
         var counts = await CountAsync(queue, purges: true);
-        session.Rights.Audit($"purged {queue}");
+        session.Permissions.Audit($"purged {queue}");
         return counts.Messages;
     }
 
@@ -69,7 +69,7 @@ internal sealed class QueueOperations(ClientSession session)
     {
         var queue = session.Topology.FindQueue(session.VirtualHost, name);
         var protection = queue?.OwnProtection ?? session.ProtectionOf(name);
-        session.Rights.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, protection);
+        session.Permissions.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, protection);
         if (queue is null)
             return 0;
         if (session.Unlocked(queue).Record.OwnsTopic && !Node.Config.DeleteTopicEnable)
@@ -82,7 +82,7 @@ internal sealed class QueueOperations(ClientSession session)
             throw AmqpException.Precondition($"{queue} in use");
         await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
         session.ExclusiveQueues.Remove(name);
-        session.Rights.Audit($"deleted {queue}");
+        session.Permissions.Audit($"deleted {queue}");
         return counts.Messages;
     }
 
@@ -130,21 +130,21 @@ internal sealed class QueueOperations(ClientSession session)
         {
             Id = queue.Id,
             Arguments = queue.Record.Arguments,
-            Owner = session.Rights.AsOwner,
+            Owner = session.Permissions.AsOwner,
         };
         if (change.Owner != queue.Record.Owner && !MayDeadLetter(queue.Record) && MayDeadLetter(change))
             await session.ChangeAsync(change);
 
         bool MayDeadLetter(QueueRecord record) =>
             new QueueOptions(record, policy: null) is not { DeadLetterExchange: not null } options
-            || new OnwardRoute(queue, options, session.Topology, Node).FindDenial() is null;
+            || new ForwardingRoute(queue, options, session.Topology, Node).FindDenial() is null;
     }
 
     private void RequireDeadLettering(AmqpQueue queue)
     {
         if (queue.Options.DeadLetterExchange is not { } exchange)
             return;
-        session.Rights.RequireReading(queue);
+        session.Permissions.RequireReading(queue);
         if (exchange.Length > 0)
             session.FindExchange(exchange, AclOperation.Write);
         else if (queue.Options.DeadLetterKey is { } key)
@@ -187,7 +187,7 @@ internal sealed class QueueOperations(ClientSession session)
         if (result.NameCollides)
             result = await session.ChangeAsync(Plan(name, request, ResourceOf(mustHash: true)));
         result.ThrowIfRefused();
-        session.Rights.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
+        session.Permissions.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
 
         string ResourceOf(bool mustHash) =>
             hasSuffix
@@ -233,18 +233,18 @@ internal sealed class QueueOperations(ClientSession session)
             Incarnation = image.Brokers.GetValueOrDefault(Node.Self)?.IncarnationId ?? default,
             Connection = request.Exclusive ? session.Id : default,
             MetadataOffset = image.NextOffset,
-            Owner = session.Rights.AsOwner,
+            Owner = session.Permissions.AsOwner,
             Creator = $"{session.Connection.Caller}",
             HasPriority255 = arguments.PriorityMax == byte.MaxValue && (behavior.HasPriority255 || IsInMemory(request)),
             FollowsRabbit43 = arguments.IsQuorum && behavior.FollowsRabbit43,
         };
         var queue = new AmqpQueue(record);
         if (record.OwnsTopic)
-            session.Rights.RequireCreation(queue, queue.OwnProtection, record.Topic, session.VirtualHost);
+            session.Permissions.RequireCreation(queue, queue.OwnProtection, record.Topic, session.VirtualHost);
         else
-            session.Rights.Require(queue, AclOperation.Create, queue.OwnProtection);
+            session.Permissions.Require(queue, AclOperation.Create, queue.OwnProtection);
         if (!queue.IsInMemory)
-            session.Rights.Require(queue, AclOperation.Read, queue.GroupProtection with { Operation = AclOperation.Create });
+            session.Permissions.Require(queue, AclOperation.Read, queue.GroupProtection with { Operation = AclOperation.Create });
         RequireDeadLettering(queue);
         if (existing is not null)
             record.TopicId = FindExisting(queue, image).Id;
@@ -254,12 +254,9 @@ internal sealed class QueueOperations(ClientSession session)
     private TopicImage FindExisting(AmqpQueue queue, MetadataImage image)
     {
         var name = queue.Record.Topic;
-        if (
-            InternalTopic.Find(name, image) is not null
-            || !ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts)
-        )
+        if (SystemTopic.Find(name, image) is not null || !ResourceNames.BelongsTo(session.VirtualHost, name, Node.Config.AmqpVirtualHosts))
             throw new AmqpException(ReplyCode.AccessRefused, $"the topic '{name}' is internal, or of another virtual host");
-        session.Rights.RequireReading(queue);
+        session.Permissions.RequireReading(queue);
         var topic = image.FindTopic(name) ?? throw session.NotFound("topic", name);
         var fault =
             image.IsExchange(name) ? "is an exchange"

@@ -9,27 +9,27 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
 {
-    private const int PatienceMs = 60_000;
+    private const int TimeoutMs = 60_000;
     private const int CheckIntervalMs = 50;
 
     /// <summary>
     /// The timeout after the client disconnects. It is short, so that pending methods do not withhold messages from other consumers.
     /// </summary>
-    private const int AbandonedPatienceMs = 2_000;
+    private const int AbandonedTimeoutMs = 2_000;
 
     private readonly List<Waiter> _waiters = [];
     private long _abandonedEndMs = long.MaxValue;
 
     /// <param name="awaited">Describes the awaited resource in the timeout error.</param>
     public Task UntilAsync(Func<bool> condition, string awaited) =>
-        Add(condition, awaited, node.MonotonicMs + PatienceMs, needsClient: true);
+        Add(condition, awaited, node.MonotonicMs + TimeoutMs, needsClient: true);
 
     /// <summary>Waits for a condition that depends on the client or its quota, with no timeout while the client is connected.</summary>
     public Task UntilClientMayAsync(Func<bool> condition) => Add(condition, "the client", long.MaxValue, needsClient: true);
 
     /// <summary>Waits for cleanup work, even after the client has disconnected.</summary>
     public Task UntilCleanAsync(Func<bool> condition, string awaited) =>
-        Add(condition, awaited, node.MonotonicMs + PatienceMs, needsClient: false);
+        Add(condition, awaited, node.MonotonicMs + TimeoutMs, needsClient: false);
 
     /// <summary>Waits without a timeout, for work that has its own timeouts.</summary>
     public Task ForeverAsync(Func<bool> condition) => Add(condition, "the channels", long.MaxValue, needsClient: false);
@@ -38,8 +38,8 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     public async Task<T> RetryAsync<T>(Func<Task<T?>> attempt, string awaited)
         where T : class
     {
-        var endMs = node.MonotonicMs + PatienceMs;
-        for (var pauseMs = 2; ; pauseMs = RetryPauses.After(pauseMs))
+        var endMs = node.MonotonicMs + TimeoutMs;
+        for (var pauseMs = 2; ; pauseMs = RetryDelays.After(pauseMs))
         {
             if (await attempt() is { } result)
                 return result;
@@ -50,7 +50,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     }
 
     /// <summary>Shortens the timeouts because the client has disconnected.</summary>
-    public void Abandon() => _abandonedEndMs = Math.Min(_abandonedEndMs, node.MonotonicMs + AbandonedPatienceMs);
+    public void Abandon() => _abandonedEndMs = Math.Min(_abandonedEndMs, node.MonotonicMs + AbandonedTimeoutMs);
 
     public void Check()
     {
@@ -86,7 +86,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     private long CheckPauseMsOf(Waiter waiter) =>
         waiter is { EndMs: long.MaxValue, NeedsClient: true }
             ? CheckIntervalMs
-            : Math.Clamp((node.MonotonicMs - waiter.StartMs) / 3, CheckIntervalMs, RetryPauses.LongestMs);
+            : Math.Clamp((node.MonotonicMs - waiter.StartMs) / 3, CheckIntervalMs, RetryDelays.LongestMs);
 
     private bool IsOver(long endMs, bool needsClient) =>
         node.IsStopped || node.MonotonicMs >= (needsClient ? Math.Min(endMs, _abandonedEndMs) : endMs);

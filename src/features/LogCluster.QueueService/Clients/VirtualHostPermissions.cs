@@ -35,7 +35,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     private (string? Host, AclImage? Acls) _allowed;
 
     /// <summary>Whether the caller may use at least one virtual host.</summary>
-    public bool HasAny => HasAll || HasRightOnAnyName || Permissions.HasPermissionBelow(AmqpAclNames.Start);
+    public bool HasAny => HasAll || HasPermissionOnAnyName || Permissions.HasPermissionBelow(AmqpAclNames.Start);
 
     private AmqpAccess Permissions => new(frontend.Node.Authorizer, caller, Request);
 
@@ -43,7 +43,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
 
     private bool HasAll => Array.Exists(OnCluster, operation => _access.Allows(operation, Resource.Cluster));
 
-    private bool HasRightOnAnyName => Array.Exists(OnNames, operation => _access.AllowsAny(operation, ResourceType.Topic));
+    private bool HasPermissionOnAnyName => Array.Exists(OnNames, operation => _access.AllowsAny(operation, ResourceType.Topic));
 
     /// <summary>
     /// Authorizes access to a virtual host, which need not exist. Audits a denial and throws <see cref="AmqpException"/>.
@@ -86,16 +86,16 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         || HasPermissionIn(host)
         || AccessPolicy
             .SamplesFor(Node.Authorizer.Image?.Acls.Set, caller, ResourceType.Topic, ResourceNames.PrefixOf(host))
-            .Any(name => ResourceNames.BelongsTo(host, name, Node.Config.AmqpVirtualHosts) && HasRightOn(Resource.Topic(name)));
+            .Any(name => ResourceNames.BelongsTo(host, name, Node.Config.AmqpVirtualHosts) && HasPermissionOn(Resource.Topic(name)));
 
     /// <summary>
     /// Returns whether existing resources must be checked too. Those in "/" keep their ACL names when a later virtual host takes their
     /// prefix.
     /// </summary>
-    private bool MayHaveOlderNames(string host) => host == ResourceNames.DefaultVirtualHost && HasRightOnAnyName;
+    private bool MayHaveOlderNames(string host) => host == ResourceNames.DefaultVirtualHost && HasPermissionOnAnyName;
 
     private bool AllowsOlderName(string host) =>
-        frontend.Topology.Destinations.Exists(entry => entry.VirtualHost == host && HasRightOn(entry.Guarded));
+        frontend.Topology.Destinations.Exists(entry => entry.VirtualHost == host && HasPermissionOn(entry.Guarded));
 
-    private bool HasRightOn(Resource name) => Array.Exists(OnNames, operation => _access.Allows(operation, name));
+    private bool HasPermissionOn(Resource name) => Array.Exists(OnNames, operation => _access.Allows(operation, name));
 }

@@ -187,9 +187,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     public Shipment? Resume()
     {
-        if (!Node.Rules.RepeatsDeadLetters)
+        if (!Node.Failpoints.RepeatsDeadLetters)
             RemoveFirst(state.SentCount);
-        if (state.SentCount == 0 || !Node.Rules.RepeatsDeadLettersIdempotently || Target is not { } target)
+        if (state.SentCount == 0 || !Node.Failpoints.RepeatsDeadLettersIdempotently || Target is not { } target)
             return null;
         if (!Fit(state.SentCount))
             return ShipmentOf(LeaveUnread(state.SentCount, target), target, state.TopicId);
@@ -243,7 +243,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         if (Target is { IsInMemory: true } target)
             await WriteAllAsync(target);
         else
-            await (_shipper ??= new(this, shipping.Producer, shipping.Rules.Shipping, Node.Time)).ShipAllAsync();
+            await (_shipper ??= new(this, shipping.Producer, shipping.Failpoints.Shipping, Node.Time)).ShipAllAsync();
     }
 
     private async Task WriteAllAsync(AmqpQueue target)

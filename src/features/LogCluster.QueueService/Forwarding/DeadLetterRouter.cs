@@ -95,7 +95,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     private AmqpContext Node => services.Node;
 
-    private OnwardRoute Route => new(queue, services.Topology.OptionsOf(queue.Id) ?? queue.Options, services.Topology, Node);
+    private ForwardingRoute Route => new(queue, services.Topology.OptionsOf(queue.Id) ?? queue.Options, services.Topology, Node);
 
     /// <summary>The number of entries in outboxes that are not stuck.</summary>
     private int MovingCount => _outboxes.Values.Sum(outbox => outbox.IsStuck ? 0 : outbox.Listed.Count);
@@ -246,7 +246,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     {
         while (_unrouted.Count < LettersPerTurn && _window.Settings.HasRouter && _window.Dead.Take() is { } record)
         {
-            var mayBeEarly = record.Reason == DeathReason.Due && Node.Rules.WaitsForDueTime;
+            var mayBeEarly = record.Reason == DeathReason.Due && Node.Failpoints.WaitsForDueTime;
             var waitMs = mayBeEarly ? DelayedExchanges.RestMsOf(record.Facts.TimestampMs, Node.Runtime.WallClockMs) : 0;
             _letters.Add(record.Offset, new(record.Reason, Node.MonotonicMs + waitMs));
             _unrouted.Enqueue(record.Offset);
@@ -308,8 +308,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         var due = _unrouted.Take(LettersPerTurn).TakeWhile(offset => _letters[offset].NotBeforeMs <= monotonicMs);
         foreach (var (offset, message) in Compose([.. due]))
         {
-            var (targets, denial, debtMs) = message is null ? ([], null, 0L) : route.Find(message.Value);
-            pauseMs = debtMs;
+            var (targets, denial, throttleMs) = message is null ? ([], null, 0L) : route.Find(message.Value);
+            pauseMs = throttleMs;
             _unrouted.Dequeue();
             if (denial is null)
             {

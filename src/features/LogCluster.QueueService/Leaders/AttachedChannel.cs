@@ -45,7 +45,7 @@ internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExcl
     /// <summary>The delivery count that the prefetch allows, even while the consumer has no byte credit.</summary>
     public long ReservedMax { get; set; }
 
-    public PrefetchRoom Room { get; } = new();
+    public PrefetchSlots Room { get; } = new();
 
     public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
 

@@ -165,7 +165,7 @@ internal sealed class LeaderTable(
             Marks = marks.Marks,
         };
         var endMs = node.MonotonicMs + HandoverMsMax;
-        for (var pauseMs = 5; node.MonotonicMs < endMs && !node.IsStopped; pauseMs = RetryPauses.After(pauseMs))
+        for (var pauseMs = 5; node.MonotonicMs < endMs && !node.IsStopped; pauseMs = RetryDelays.After(pauseMs))
         {
             if (
                 topology.FindQueue(queue.Id) is null

@@ -29,7 +29,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private const int RereadAfterMs = 1_000;
 
     /// <summary>How long basic.get waits for a download before it reports an empty queue.</summary>
-    private const int DownloadPatienceMs = 5_000;
+    private const int DownloadTimeoutMs = 5_000;
 
     private static int DeliveriesPerTurn => Knob.Of(1_024);
 
@@ -38,7 +38,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>The target report size, which keeps encoded reports off the large object heap.</summary>
     private static int ReportBytes => Knob.Of(48 << 10);
 
-    private readonly ConsumerTurns _turns = new(new QueueArguments(queue.Arguments).HasSingleActiveConsumer);
+    private readonly ConsumerScheduler _turns = new(new QueueArguments(queue.Arguments).HasSingleActiveConsumer);
     private readonly Dictionary<Uuid, AttachedChannel> _channels = [];
     private readonly Dictionary<AttachedChannel, long> _graceEndsMs = [];
     private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
@@ -49,9 +49,9 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     /// <summary>Whether the last read is waiting for a download, whose completion ends the backoff.</summary>
     private bool _rereadsAfterDownload;
-    private long _patienceEndMs = long.MaxValue;
+    private long _downloadDeadlineMs = long.MaxValue;
 
-    /// <summary>A lower bound on every consumer's <see cref="PrefetchRoom.SinceMs"/>. <see cref="ExpireUnreserved"/> raises it.</summary>
+    /// <summary>A lower bound on every consumer's <see cref="PrefetchSlots.SinceMs"/>. <see cref="ExpireUnreserved"/> raises it.</summary>
     private long _roomSinceMs = long.MaxValue;
 
     public int ConsumerCount => _turns.Count;
@@ -148,8 +148,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     public GetOutcome TryGet(QueueUpdate request)
     {
         var outcome = TryAnswer(request);
-        _patienceEndMs =
-            outcome == GetOutcome.WaitsForDownload ? Math.Min(_patienceEndMs, node.MonotonicMs + DownloadPatienceMs) : long.MaxValue;
+        _downloadDeadlineMs =
+            outcome == GetOutcome.WaitsForDownload ? Math.Min(_downloadDeadlineMs, node.MonotonicMs + DownloadTimeoutMs) : long.MaxValue;
         return outcome;
     }
 
@@ -167,7 +167,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         ReadAndReport();
         if (hasChosen && report.Deliveries.Count == 0 && node.MonotonicMs >= _rereadAtMs)
             return GetOutcome.MustReadOn;
-        if (report.Deliveries.Count == 0 && (store.IsLoading || _rereadsAfterDownload) && node.MonotonicMs < _patienceEndMs)
+        if (report.Deliveries.Count == 0 && (store.IsLoading || _rereadsAfterDownload) && node.MonotonicMs < _downloadDeadlineMs)
             return GetOutcome.WaitsForDownload;
         report.ReadyCount = store.Drive(window => window.ReadyCount);
         return GetOutcome.Answered;
@@ -210,7 +210,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Returns the monotonic time of the next timer-driven work.</summary>
     public long NextDueMs() =>
         Math.Min(
-            Math.Min(IfAhead(_rereadAtMs), IfAhead(_patienceEndMs)),
+            Math.Min(IfAhead(_rereadAtMs), IfAhead(_downloadDeadlineMs)),
             _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue
         );
 
@@ -309,7 +309,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         _graceEndsMs.Remove(channel);
         foreach (var consumer in channel.Consumers.Values)
             _turns.Remove(consumer);
-        var outcome = node.Rules.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
+        var outcome = node.Failpoints.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
         Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, outcome))]);
         Invariant.Check(channel.Unacknowledged.Count == 0);
         ReportTo(channel).IsLost = true;

@@ -38,7 +38,7 @@ internal sealed class QueueLeader
     private const int DeletionRetryMs = 1_000;
 
     /// <summary>How long requests wait for deliveries whose delivery mark is not stored yet.</summary>
-    private const int MarkPatienceMs = 1_000;
+    private const int MarkTimeoutMs = 1_000;
 
     /// <summary>The longest sleep before an expiry check, because expiry uses the wall clock, which may jump.</summary>
     private const int ExpirySleepMsMax = 30_000;
@@ -384,7 +384,7 @@ internal sealed class QueueLeader
 
     private async ValueTask RespondAsync()
     {
-        _respondAtMs = _consumers.WaitsForMark ? Math.Min(_respondAtMs, _node.MonotonicMs + MarkPatienceMs) : long.MaxValue;
+        _respondAtMs = _consumers.WaitsForMark ? Math.Min(_respondAtMs, _node.MonotonicMs + MarkTimeoutMs) : long.MaxValue;
         if (_pendingRequests.Count == 0 || (_consumers.WaitsForMark && _node.MonotonicMs < _respondAtMs))
             return;
         var (keptCount, hasChangedHead) = (0, false);

@@ -42,7 +42,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
         var length = 0;
         for (; length < batch.Count && Fits(batch[length]) == isAdmitted; length++)
         {
-            if (isAdmitted && node.Rules.CountsBatchAgainstLength)
+            if (isAdmitted && node.Failpoints.CountsBatchAgainstLength)
                 (count, bytes) = (count - 1, bytes - batch[length].Message.Body.Length);
         }
 
@@ -64,7 +64,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
     }
 
     /// <summary>Dead-letters rejected messages. Each nack waits for its dead letter, which applies backpressure to the publisher.</summary>
-    private async ValueTask DeadLetterAsync(List<Publication> batch, OnwardRoute route)
+    private async ValueTask DeadLetterAsync(List<Publication> batch, ForwardingRoute route)
     {
         foreach (var refused in batch)
         {

@@ -99,7 +99,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
         {
             if (!await guard.AdmitAsync(queue, batch))
                 return 0;
-            for (var pauseMs = 5; !node.IsStopped; pauseMs = RetryPauses.After(pauseMs))
+            for (var pauseMs = 5; !node.IsStopped; pauseMs = RetryDelays.After(pauseMs))
             {
                 if (await TryWriteAsync(batch) is var (takenCount, reason))
                 {
@@ -109,7 +109,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
                     return takenCount;
                 }
 
-                if (topology.FindQueue(queue.Id) is null || !node.Rules.ConfirmsOnlyCommitted)
+                if (topology.FindQueue(queue.Id) is null || !node.Failpoints.ConfirmsOnlyCommitted)
                     return batch.Count;
                 await node.PauseAsync(pauseMs);
             }
@@ -170,7 +170,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     private List<Publication>? _undecided;
 
     /// <summary>The backpressure for a delayed exchange; null for other queues.</summary>
-    public DelayBackpressure? Brake { get; init; }
+    public DelayBackpressure? Backpressure { get; init; }
 
     protected override int BatchBytesMax => Knob.Of(256 << 10);
 
@@ -181,9 +181,9 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         // An exchange would trust the headers of a node.
         if (!Queue.IsDelayQueue && Node.Image.IsExchange(topic.Name))
             return (0, "its topic is an exchange");
-        if (Brake is not null && _undecided != batch)
-            await Brake.WaitAsync(topic, batch.Count, batch.Sum(static publication => publication.Message.Bytes.Length));
-        var mayGoOn = _undecided is null || (_undecided == batch && Node.Rules.RetriesIdempotently);
+        if (Backpressure is not null && _undecided != batch)
+            await Backpressure.WaitAsync(topic, batch.Count, batch.Sum(static publication => publication.Message.Bytes.Length));
+        var mayGoOn = _undecided is null || (_undecided == batch && Node.Failpoints.RetriesIdempotently);
         if (_producerId is null || !mayGoOn || _sequence > int.MaxValue - batch.Count)
         {
             _producerId = await Node.ProducerIds.TryNextAsync();

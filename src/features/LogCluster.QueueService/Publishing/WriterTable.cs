@@ -34,7 +34,10 @@ internal sealed class WriterTable(TopologyCache topology, NodeLinks links, AmqpC
             {
                 writers[partition] = writer = queue.IsInMemory
                     ? new MemoryWriter(queue, Guard, topology, links, node)
-                    : new TopicWriter(queue, partition, Guard, topology, node) { Brake = queue.IsDelayQueue ? new(links, node) : null };
+                    : new TopicWriter(queue, partition, Guard, topology, node)
+                    {
+                        Backpressure = queue.IsDelayQueue ? new(links, node) : null,
+                    };
                 // It may have been deleted since the message was routed.
                 if (topology.FindQueue(queue.Id) is null)
                     Forget(queue.Id);

@@ -70,7 +70,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     /// <summary>The AMQP metrics; null if metrics are disabled.</summary>
     public AmqpMetrics? Metrics { get; init; }
 
-    public AmqpFailpoints Rules { get; init; } = AmqpFailpoints.Right;
+    public AmqpFailpoints Failpoints { get; init; } = AmqpFailpoints.None;
 
     /// <summary>Throttles routing work per publishing user or dead-letter owner.</summary>
     internal RoutingThrottle RoutingThrottle { get; } = new(runtime.Time);

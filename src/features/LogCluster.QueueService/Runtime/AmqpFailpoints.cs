@@ -6,7 +6,7 @@ namespace LogCluster.QueueService.Runtime;
 /// </summary>
 public record AmqpFailpoints
 {
-    public static readonly AmqpFailpoints Right = new();
+    public static readonly AmqpFailpoints None = new();
 
     /// <summary>Whether a transient write failure is retried before the messages are confirmed.</summary>
     public bool ConfirmsOnlyCommitted { get; init; } = true;

@@ -116,7 +116,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         if (error != ErrorCode.None || !MayClean(partition))
             return;
         IFinishedRecords finished = new FinishedRecords(summary, queue.Options.Declaration.Format);
-        finished = node.Rules.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
+        finished = node.Failpoints.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
         var wallClockMs = node.Runtime.WallClockMs;
         var limits = new FinishedLimits(
             partition.RemovableEndOffset,

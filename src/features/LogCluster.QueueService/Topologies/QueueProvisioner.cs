@@ -65,7 +65,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     /// </summary>
     public async Task<bool> MakeStatesDurableAsync()
     {
-        var states = ConfigResource.Topic(InternalTopic.ShareState.Name);
+        var states = ConfigResource.Topic(SystemTopic.ShareState.Name);
         if (node.Image.FindTopic(states.Name) is null || node.Image.ConfigsOf(states).ContainsKey(FlushKey))
             return true;
         return !(await ConfigureAsync(states, [(FlushKey, "group")])).IsRetriable();
@@ -95,7 +95,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
             TopicId = TopicIdOf(queue),
             Step = (sbyte)step,
         };
-        var coordinator = router.ShardOf(InternalTopic.Offsets, change.GroupId) is { } shard ? router.LeaderOf(shard) : null;
+        var coordinator = router.ShardOf(SystemTopic.Offsets, change.GroupId) is { } shard ? router.LeaderOf(shard) : null;
         return links.CallAsync<ChangeResult>(coordinator ?? NodeId.None, change);
     }
 

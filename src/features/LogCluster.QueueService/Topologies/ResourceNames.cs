@@ -60,7 +60,7 @@ internal static class ResourceNames
     /// <summary>Whether the queues of a virtual host may use this topic.</summary>
     public static bool BelongsTo(string virtualHost, string topic, IEnumerable<string> virtualHosts) =>
         virtualHost == DefaultVirtualHost
-            ? !InternalTopic.HasReservedPrefix(topic)
+            ? !SystemTopic.HasReservedPrefix(topic)
                 && !virtualHosts.Any(other => other != DefaultVirtualHost && BelongsTo(other, topic, []))
             : topic.StartsWith(PrefixOf(virtualHost), StringComparison.Ordinal);
 

@@ -32,7 +32,7 @@ internal sealed record RoutingTable
     private ImmutableDictionary<(string VirtualHost, string Name, bool IsQueue), Destination> ByName { get; init; } =
         ImmutableDictionary<(string, string, bool), Destination>.Empty;
 
-    private ImmutableDictionary<Uuid, Ways> WaysFrom { get; init; } = ImmutableDictionary<Uuid, Ways>.Empty;
+    private ImmutableDictionary<Uuid, ExchangeRoutes> RoutesFrom { get; init; } = ImmutableDictionary<Uuid, ExchangeRoutes>.Empty;
 
     /// <summary>Returns the work charged for a message's routing keys, in addition to the <see cref="RoutingWork"/> in exchanges.</summary>
     public static long ChargedStepsOf(List<string> keys) => Math.Max(0L, keys.Count - FreeKeysMax) * KeySteps;
@@ -48,9 +48,9 @@ internal sealed record RoutingTable
         };
         if (destination is not AmqpExchange exchange)
             return table;
-        var index = WaysFrom.GetValueOrDefault(exchange.Id)?.Index
+        var index = RoutesFrom.GetValueOrDefault(exchange.Id)?.Index
             ?? bindings.Aggregate(IBindingIndex.For(exchange.Record.Type, exchange.Arguments), (some, binding) => some?.With(binding));
-        return table with { WaysFrom = WaysFrom.SetItem(exchange.Id, new(index, exchange.Alternate, exchange.Owner)) };
+        return table with { RoutesFrom = RoutesFrom.SetItem(exchange.Id, new(index, exchange.Alternate, exchange.Owner)) };
     }
 
     public RoutingTable Without(Destination destination) =>
@@ -58,7 +58,7 @@ internal sealed record RoutingTable
         {
             ById = ById.Remove(destination.Id),
             ByName = ByName.Remove(NameOf(destination)),
-            WaysFrom = WaysFrom.Remove(destination.Id),
+            RoutesFrom = RoutesFrom.Remove(destination.Id),
         };
 
     public RoutingTable With(AmqpBinding binding) => Change(binding.Record.Source, index => index.With(binding));
@@ -95,15 +95,15 @@ internal sealed record RoutingTable
                 continue;
             }
 
-            var ways = WaysFrom[exchange.Id];
-            var index = ways.Index ?? throw AmqpException.Precondition($"this node is too old for the type of {exchange}");
+            var routes = RoutesFrom[exchange.Id];
+            var index = routes.Index ?? throw AmqpException.Precondition($"this node is too old for the type of {exchange}");
             matches.Clear();
             index.Match(keys, properties, matches, work);
-            var hasWay = false;
+            var hasRoute = false;
             foreach (var binding in matches)
-                hasWay |= TryVisit(exchange, ById.GetValueOrDefault(binding.Record.Target), binding.Owner);
-            if (!hasWay && ways.Alternate is { } alternate)
-                TryVisit(exchange, ByName.GetValueOrDefault((exchange.VirtualHost, alternate, false)), ways.Owner);
+                hasRoute |= TryVisit(exchange, ById.GetValueOrDefault(binding.Record.Target), binding.Owner);
+            if (!hasRoute && routes.Alternate is { } alternate)
+                TryVisit(exchange, ByName.GetValueOrDefault((exchange.VirtualHost, alternate, false)), routes.Owner);
         }
 
         if (work.IsExceeded)
@@ -139,10 +139,10 @@ internal sealed record RoutingTable
     /// added.
     /// </summary>
     private RoutingTable Change(Uuid exchange, Func<IBindingIndex, IBindingIndex> change) =>
-        WaysFrom.GetValueOrDefault(exchange) is { Index: { } index } ways
+        RoutesFrom.GetValueOrDefault(exchange) is { Index: { } index } routes
             ? this with
             {
-                WaysFrom = WaysFrom.SetItem(exchange, ways with { Index = change(index) }),
+                RoutesFrom = RoutesFrom.SetItem(exchange, routes with { Index = change(index) }),
             }
             : this;
 
@@ -150,5 +150,5 @@ internal sealed record RoutingTable
     /// The outgoing routes of an exchange. The alternate exchange and its owner are copied, because a policy changes them.
     /// </summary>
     /// <param name="Index">Null for a type that this version does not know.</param>
-    private sealed record Ways(IBindingIndex? Index, string? Alternate, RouteOwner Owner);
+    private sealed record ExchangeRoutes(IBindingIndex? Index, string? Alternate, RouteOwner Owner);
 }

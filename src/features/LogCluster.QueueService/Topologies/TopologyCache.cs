@@ -101,7 +101,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         }
     }
 
-    private TopicImage? Topic => node.Image.FindTopic(InternalTopic.AmqpTopology.Name);
+    private TopicImage? Topic => node.Image.FindTopic(SystemTopic.AmqpTopology.Name);
 
     public AmqpExchange? FindExchange(string virtualHost, string name)
     {
@@ -234,7 +234,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         foreach (var batch in new RecordBatchEnumerator(batches))
         {
             if (!batch.IsCrcValid())
-                throw new InvalidDataException($"{InternalTopic.AmqpTopology.Name} is damaged at offset {batch.Header.BaseOffset}.");
+                throw new InvalidDataException($"{SystemTopic.AmqpTopology.Name} is damaged at offset {batch.Header.BaseOffset}.");
             using var records = new RecordReader(batch);
             while (records.MoveNext())
             {

@@ -24,7 +24,7 @@ namespace LogCluster.QueueService.Topologies;
 internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 {
     /// <summary>The timeout of a change. It is shorter than the call timeout, so that retries do not pile up.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(5);
 
     private readonly AmqpContext _node;
     private readonly QueueProvisioner _provisioner;
@@ -36,7 +36,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     private volatile TopologyLeases? _leases;
 
     public TopologyLeader(AmqpContext node, QueueProvisioner provisioner)
-        : base(InternalTopic.AmqpTopology, node.Self, node.Replication, node.Runtime)
+        : base(SystemTopic.AmqpTopology, node.Self, node.Replication, node.Runtime)
     {
         _node = node;
         _provisioner = provisioner;
@@ -144,7 +144,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
         var refusal = progress?.Refusal;
         while (progress is { MustSweep: true } or { Unfinished: not null })
         {
-            if (_node.Time.GetElapsedTime(startedAt) > Patience)
+            if (_node.Time.GetElapsedTime(startedAt) > DefaultTimeout)
                 return null;
             if (progress.Unfinished is { } queue)
                 refusal = await StepAsync(queue.Id) ?? refusal;
@@ -217,7 +217,7 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
     }
 
     private Task<T?> RunAsync<T>(Func<TopologyMachine, T?> command)
-        where T : class => _shards.RunAsync<T?>(0, (machine, _) => new([], command(machine)), _ => null, Patience);
+        where T : class => _shards.RunAsync<T?>(0, (machine, _) => new([], command(machine)), _ => null, DefaultTimeout);
 
     private sealed record Progress(ChangeResult? Refusal, bool MustSweep, AmqpQueue? Unfinished);
 }

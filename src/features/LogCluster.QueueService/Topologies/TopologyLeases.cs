@@ -99,7 +99,7 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
     /// <summary>Completes when no node routes without the records below a committed offset. Any later lease includes them.</summary>
     public async Task WaitForHoldersAsync(long offset)
     {
-        for (var endMs = Math.Max(node.MonotonicMs, _overlapEndMs) + LeaseMs; node.MonotonicMs < endMs && node.Rules.WaitsForLeases; )
+        for (var endMs = Math.Max(node.MonotonicMs, _overlapEndMs) + LeaseMs; node.MonotonicMs < endMs && node.Failpoints.WaitsForLeases; )
         {
             var fetches = _fetches.Version;
             lock (_lock)

@@ -54,10 +54,10 @@ internal sealed class CallContext
 
     public JsonElement Body => _body ??= ReadBody();
 
-    public static RefusedCallException Unsupported(string feature) =>
+    public static RejectedCallException Unsupported(string feature) =>
         new(RegistryError.NotPermitted, $"This registry does not support {feature}.");
 
-    public static RefusedCallException NoSubject(string subject) => new(RegistryError.SubjectNotFound, $"Subject '{subject}' not found.");
+    public static RejectedCallException NoSubject(string subject) => new(RegistryError.SubjectNotFound, $"Subject '{subject}' not found.");
 
     /// <summary>Strips the default context prefix from a subject. Rejects any other context.</summary>
     public static string Unqualified(string subject) =>
@@ -87,7 +87,7 @@ internal sealed class CallContext
     {
         var subject = Unqualified(given);
         if (subject.Length is 0 or > SubjectLengthMax || subject.Any(char.IsControl))
-            throw new RefusedCallException(RegistryError.InvalidSubject, $"The specified subject '{Excerpt.Of(subject)}' is not valid.");
+            throw new RejectedCallException(RegistryError.InvalidSubject, $"The specified subject '{Excerpt.Of(subject)}' is not valid.");
         Require(operation, Resource.Topic(SubjectNames.TopicOf(subject)));
         return subject;
     }
@@ -103,13 +103,13 @@ internal sealed class CallContext
     public void Require(AclOperation operation, Resource resource)
     {
         if (_access.Check(operation, resource) is not null)
-            throw new RefusedCallException(RegistryError.Forbidden, $"This needs the right to {AclWords.Of(operation)} {resource}.");
+            throw new RejectedCallException(RegistryError.Forbidden, $"This needs the right to {AclWords.Of(operation)} {resource}.");
     }
 
     public void RequireWritable(string subject)
     {
         if (State.ModeOf(subject).StartsWith("READONLY", StringComparison.Ordinal))
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.NotPermitted,
                 $"{(subject.Length == 0 ? "The registry" : $"Subject {subject}")} is in read-only mode."
             );
@@ -123,12 +123,12 @@ internal sealed class CallContext
         if (version is "latest" or "-1")
             return VersionsOf(subject, withDeleted)[^1];
         if (!int.TryParse(version, CultureInfo.InvariantCulture, out var number) || number < 1)
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.InvalidVersion,
                 $"The version '{Excerpt.Of(version)}' is neither a number from 1 on nor \"latest\"."
             );
         return VersionsOf(subject, withDeleted).Find(one => one.Version == number)
-            ?? throw new RefusedCallException(RegistryError.VersionNotFound, $"Version {number} not found.");
+            ?? throw new RejectedCallException(RegistryError.VersionNotFound, $"Version {number} not found.");
     }
 
     public Schema Parse(StoredSchema stored) => Parsed.Of(stored, State, WorkBudget);
@@ -137,12 +137,12 @@ internal sealed class CallContext
     public void Add(string change, StateRecord record)
     {
         if (State.SizeBytes + StateBuilder.MemoryOf(record.Value!.Value.Length) > Parsed.StateBytesMax)
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.NotPermitted,
                 "The memory for schemas is used up. Delete some permanently, or give the nodes more memory."
             );
         if (HasUsedItsShare())
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.NotPermitted,
                 "This user's subjects take more memory than is left for others. Delete some permanently."
             );
@@ -193,13 +193,13 @@ internal sealed class CallContext
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
-            throw new RefusedCallException(RegistryError.BadRequest, $"The body must be an object in JSON. {e.Message}");
+            throw new RejectedCallException(RegistryError.BadRequest, $"The body must be an object in JSON. {e.Message}");
         }
     }
 }
 
 /// <summary>Rejects a request with an API error. Nothing is written.</summary>
-internal sealed class RefusedCallException(RegistryError error, string message) : Exception(message)
+internal sealed class RejectedCallException(RegistryError error, string message) : Exception(message)
 {
     public RegistryReply Reply => RegistryReply.Failure(error, Message);
 }

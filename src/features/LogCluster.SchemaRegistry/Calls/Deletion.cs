@@ -19,12 +19,12 @@ internal sealed class Deletion(CallContext call, string given)
     {
         var (all, live) = (call.VersionsOf(_subject, withDeleted: true), call.State.VersionsOf(_subject));
         if (_isPermanent && live is not [])
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.SubjectNotSoftDeleted,
                 $"Subject '{_subject}' was not deleted first before being permanently deleted"
             );
         if (!_isPermanent && live is [])
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.SubjectSoftDeleted,
                 $"Subject '{_subject}' was soft deleted. Set permanent=true to delete permanently"
             );
@@ -44,12 +44,12 @@ internal sealed class Deletion(CallContext call, string given)
         var version = call.VersionOf(_subject, number, withDeleted: _isPermanent || number is not ("latest" or "-1"));
         var name = $"Subject '{_subject}' Version {version.Version}";
         if (_isPermanent && !version.IsDeleted)
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.VersionNotSoftDeleted,
                 $"{name} was not deleted first before being permanently deleted"
             );
         if (!_isPermanent && version.IsDeleted)
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.VersionSoftDeleted,
                 $"{name} was soft deleted. Set permanent=true to delete permanently"
             );
@@ -67,7 +67,7 @@ internal sealed class Deletion(CallContext call, string given)
         call.RequireWritable(_subject);
         // The records of a softly deleted referrer must stay readable.
         if (referrers.FirstOrDefault(one => _isPermanent || !one.IsDeleted) is { } referrer)
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.ReferenceExists,
                 $"One or more references exist to {name}"
                     + (call.Sees(referrer.Subject) ? $", such as from version {referrer.Version} of {referrer.Subject}." : ".")

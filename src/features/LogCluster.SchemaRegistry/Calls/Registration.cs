@@ -38,7 +38,7 @@ internal sealed class Registration
 
     public SubjectVersion LookUp() =>
         Find(_call.VersionsOf(_subject, _call.WithDeleted))
-        ?? throw new RefusedCallException(RegistryError.SchemaNotFound, "Schema not found");
+        ?? throw new RejectedCallException(RegistryError.SchemaNotFound, "Schema not found");
 
     /// <param name="version">The version to check against; null for the versions that a registration would check.</param>
     public JsonObject Test(string? version)
@@ -80,12 +80,12 @@ internal sealed class Registration
         Invariant.Check(id is not null || State.Find(_subject, next) is null);
         var record = RegistryRecords.Register(_subject, number ?? next, schema);
         if (record.SizeBytesMax > RecordBytesMax)
-            throw new RefusedCallException(RegistryError.SchemaTooLarge, $"The schema takes more than {RecordBytesMax} bytes.");
+            throw new RejectedCallException(RegistryError.SchemaTooLarge, $"The schema takes more than {RecordBytesMax} bytes.");
         _call.Add($"registered schema {schema.Id} as version {number ?? next} of subject/{_subject}", record);
         return new(_subject, number ?? next, schema, IsDeleted: false, IsForeign: false, Keys: [], ValueBytes: 0, UnknownFields: "");
     }
 
-    private static RefusedCallException NotPermitted(string message) => new(RegistryError.NotPermitted, message);
+    private static RejectedCallException NotPermitted(string message) => new(RegistryError.NotPermitted, message);
 
     private SchemaReference Pinned(SchemaReference reference)
     {
@@ -119,7 +119,7 @@ internal sealed class Registration
     {
         var schema = Parse(isNew: true);
         if (ConflictsWith(live, schema) is [_, ..] conflicts)
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.Incompatible,
                 $"Schema being registered is incompatible with an earlier schema for subject \"{_subject}\", "
                     + $"whose level is {State.LevelOf(_subject)}. {string.Join(' ', conflicts)}"

@@ -34,7 +34,7 @@ internal static class RegistryApi
                 _ => RegistryReply.Of(Route(call, reads)),
             };
         }
-        catch (RefusedCallException e)
+        catch (RejectedCallException e)
         {
             return e.Reply;
         }
@@ -84,6 +84,6 @@ internal static class RegistryApi
             (_, ["contexts", ..]) => throw CallContext.Unsupported("other contexts than the default"),
             (_, ["exporters", ..]) => throw CallContext.Unsupported("exporters"),
             (_, ["dek-registry", ..]) => throw CallContext.Unsupported("the encryption of fields"),
-            _ => throw new RefusedCallException(RegistryError.NotFound, "HTTP 404 Not Found"),
+            _ => throw new RejectedCallException(RegistryError.NotFound, "HTTP 404 Not Found"),
         };
 }

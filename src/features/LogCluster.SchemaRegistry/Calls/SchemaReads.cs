@@ -70,7 +70,7 @@ internal sealed class SchemaReads(CallContext call)
             length += version.ValueBytes;
             return length <= ListedLengthMax
                 ? Show(version)
-                : throw new RefusedCallException(
+                : throw new RejectedCallException(
                     RegistryError.NotPermitted,
                     "The list is too long. Use subjectPrefix, or offset and limit."
                 );
@@ -100,7 +100,7 @@ internal sealed class SchemaReads(CallContext call)
                         .Zip(call.QueryAll("value"))
                         .All(wanted => properties?.Find(wanted.First)?.AsText() == wanted.Second);
                 })
-                ?? throw new RefusedCallException(RegistryError.SchemaNotFound, "Schema not found")
+                ?? throw new RejectedCallException(RegistryError.SchemaNotFound, "Schema not found")
         );
 
     private bool IsListed(SubjectVersion version) => version.IsDeleted ? call.WithDeleted : !call.Flag("deletedOnly");
@@ -123,6 +123,6 @@ internal sealed class SchemaReads(CallContext call)
             : kind == "ids" && int.TryParse(id, CultureInfo.InvariantCulture, out var number) ? call.State.UsersOf(new(number))
             : [];
         users = users.Where(user => call.Sees(user.Subject));
-        return users.Any() ? users : throw new RefusedCallException(RegistryError.SchemaNotFound, $"Schema {Excerpt.Of(id)} not found");
+        return users.Any() ? users : throw new RejectedCallException(RegistryError.SchemaNotFound, $"Schema {Excerpt.Of(id)} not found");
     }
 }

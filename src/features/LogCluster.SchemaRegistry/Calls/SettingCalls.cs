@@ -40,7 +40,7 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
         if (call.Method == "GET")
             return !isMissing || call.Flag("defaultToGlobal")
                 ? Show()
-                : throw new RefusedCallException(
+                : throw new RejectedCallException(
                     IsMode ? RegistryError.SubjectWithoutMode : RegistryError.SubjectWithoutConfig,
                     $"Subject '{_subject}' does not have subject-level {(IsMode ? "mode" : "compatibility")} configured"
                 );
@@ -58,7 +58,7 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
 
     private static string OneOf(string[] choices, JsonElement? value, RegistryError error, string kind) =>
         Array.Find(choices, choice => choice.Equals(value?.AsText(), StringComparison.OrdinalIgnoreCase))
-        ?? throw new RefusedCallException(error, $"Invalid {kind}. Valid values are {string.Join(", ", choices)}.");
+        ?? throw new RejectedCallException(error, $"Invalid {kind}. Valid values are {string.Join(", ", choices)}.");
 
     private JsonObject Show()
     {
@@ -95,7 +95,7 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
         var mode = OneOf(Modes, call.Body.Find("mode"), RegistryError.InvalidMode, "mode");
         var versions = _subject.Length == 0 ? call.State.AllVersions : call.State.VersionsOf(_subject);
         if (mode == "IMPORT" && call.State.ModeOf(_subject) != mode && !call.Flag("force") && versions.Any(one => !one.IsDeleted))
-            throw new RefusedCallException(
+            throw new RejectedCallException(
                 RegistryError.NotPermitted,
                 "Cannot import since found existing subjects. Set force=true to import beside them."
             );

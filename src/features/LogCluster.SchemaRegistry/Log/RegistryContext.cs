@@ -33,7 +33,7 @@ public sealed record RegistryContext(
     bool IsOnlyNode
 )
 {
-    public RegistryFailpoints Failpoints { get; init; } = RegistryFailpoints.Right;
+    public RegistryFailpoints Failpoints { get; init; } = RegistryFailpoints.None;
 
     internal static TopicPartition Source => new(RegistryCall.Topic, 0);
 

@@ -6,7 +6,7 @@ namespace LogCluster.SchemaRegistry.Log;
 /// </summary>
 public sealed record RegistryFailpoints
 {
-    public static readonly RegistryFailpoints Right = new();
+    public static readonly RegistryFailpoints None = new();
 
     /// <summary>Whether a request first refreshes the cache. Otherwise it can miss a schema that another node has confirmed.</summary>
     public bool RefreshesBeforeReading { get; init; } = true;

@@ -14,7 +14,7 @@ namespace LogCluster.SchemaRegistry.Log;
 /// Creates <c>_schemas</c> and appends to it when this node is its leader. A change is evaluated against the whole log and appended in the
 /// same leader epoch, so two changes never get the same id. Thread-safe.
 /// </summary>
-internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
+internal sealed class SchemaWriter(RegistryContext node, SchemaCache cache)
 {
     /// <summary>The last DescribeGroups version in which a missing group is not an error.</summary>
     private const short DescribeVersion = 5;
@@ -61,7 +61,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
     public async Task<bool?> HasRivalAsync()
     {
         var request = new DescribeGroupsRequest { Groups = [node.Config.SchemaRegistryGroupId ?? ""] };
-        if (node.Reads.ShardOf(InternalTopic.Offsets, request.Groups[0]) is not { } shard)
+        if (node.Reads.ShardOf(SystemTopic.Offsets, request.Groups[0]) is not { } shard)
             return false;
         return await node.Reads.CallAsync(
             shard,
@@ -92,7 +92,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
             return false;
         var (epoch, endOffset) = (partition.Leadership.Epoch, partition.Log.LogEndOffset);
         await partition.HighWatermark.WaitForAsync(endOffset, CommitMax);
-        if (await copy.RefreshAsync() is not { } state || state.NextOffset != endOffset)
+        if (await cache.RefreshAsync() is not { } state || state.NextOffset != endOffset)
             return false;
         using var batch = new RecordBatchBuilder();
         foreach (var record in decide(state))
@@ -126,7 +126,7 @@ internal sealed class SchemaWriter(RegistryContext node, SchemaCache copy)
     private CreateTopicsRequest.CreatableTopic PlanTopic()
     {
         var topic = TopicCreator.WithDefaults(RegistryCall.Topic);
-        InternalTopic.Schemas.Complete(topic, node.Config, node.IsOnlyNode ? node.Metadata.Current.Brokers.Count : int.MaxValue);
+        SystemTopic.Schemas.Complete(topic, node.Config, node.IsOnlyNode ? node.Metadata.Current.Brokers.Count : int.MaxValue);
         return topic;
     }
 }

@@ -20,7 +20,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
     public long StateBytesMax => budget.LimitBytes - _cache.LimitBytes;
 
     /// <summary>Returns the parsed schema, from the cache if possible. Throws <see cref="SchemaException"/>.</summary>
-    public Schema Of(StoredSchema stored, RegistryState state, WorkBudget effort)
+    public Schema Of(StoredSchema stored, RegistryState state, WorkBudget workBudget)
     {
         if (_cache.Find(stored) is { } known)
             return known;
@@ -39,7 +39,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
         }
         finally
         {
-            effort.Spend(own.StepsSpent / Discount);
+            workBudget.Spend(own.StepsSpent / Discount);
         }
     }
 
@@ -49,7 +49,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
         SchemaSource source,
         Schema schema,
         RegistryState state,
-        WorkBudget effort
+        WorkBudget workBudget
     )
     {
         var (hash, references) = (HashOf(schema), source.References.ToHashSet());
@@ -65,10 +65,10 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
         {
             try
             {
-                stored.MeaningHash ??= HashOf(Of(stored, state, effort));
-                return stored.MeaningHash == hash && Of(stored, state, effort).Meaning == schema.Meaning;
+                stored.MeaningHash ??= HashOf(Of(stored, state, workBudget));
+                return stored.MeaningHash == hash && Of(stored, state, workBudget).Meaning == schema.Meaning;
             }
-            catch (SchemaException e) when (e is not TooCostlyException)
+            catch (SchemaException e) when (e is not WorkLimitException)
             {
                 // Only its text finds a schema of another registry that our parser refuses.
                 return false;

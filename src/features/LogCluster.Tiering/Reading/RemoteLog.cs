@@ -27,7 +27,7 @@ public sealed class RemoteLog : IRemoteLog
     private readonly string?[] _problems = new string?[3];
 
     private volatile SegmentChain? _chain;
-    private volatile CopyTrend _trend = new();
+    private volatile UploadTrend _trend = new();
     private long _readFailedMs;
 
     /// <summary>
@@ -89,7 +89,7 @@ public sealed class RemoteLog : IRemoteLog
     }
 
     /// <summary>
-    /// Updates the <see cref="CopyTrend"/>, and clears a read error older than one window, because the reader may never retry. Calls must
+    /// Updates the <see cref="UploadTrend"/>, and clears a read error older than one window, because the reader may never retry. Calls must
     /// not overlap.
     /// </summary>
     public void Observe(bool hasCopyDue, long windowMs)
@@ -113,7 +113,7 @@ public sealed class RemoteLog : IRemoteLog
             return null;
         return _chain is { } known && ReferenceEquals(known.Segments, segments) && ReferenceEquals(known.History, history)
             ? known
-            : _chain = new(segments, history, _services.Rules);
+            : _chain = new(segments, history, _services.Failpoints);
     }
 
     private SegmentChain? Chain => _known.Current > 0 ? ChainOf(Replica.Log.LeaderEpochs.Entries) : null;
@@ -179,7 +179,7 @@ public sealed class RemoteLog : IRemoteLog
                     return null;
             }
 
-            if (!_services.Rules.SeeksAbortsInLaterSegments)
+            if (!_services.Failpoints.SeeksAbortsInLaterSegments)
                 return null;
         }
 
@@ -250,7 +250,7 @@ public sealed class RemoteLog : IRemoteLog
     {
         var segments = await _services.Catalog.RefreshAsync(Name.Id);
         var ends = new Dictionary<LeaderEpoch, OffsetAndEpoch>();
-        var candidates = segments.ById.Values.Where(segment => _services.Rules.Counts(segment) && segment.EndOffset >= offsetMin);
+        var candidates = segments.ById.Values.Where(segment => _services.Failpoints.Counts(segment) && segment.EndOffset >= offsetMin);
         foreach (var segment in candidates.OrderBy(segment => prefersLatest ? -segment.EndOffset : segment.EndOffset))
         {
             // Only a segment that the leader's log has to its end shows the state of that log.
@@ -271,7 +271,7 @@ public sealed record TieringServices(
     Bucket Bucket,
     SegmentCatalog Catalog,
     DownloadCache Cache,
-    TieringFailpoints Rules,
+    TieringFailpoints Failpoints,
     TimeProvider Time,
     ILogger Logger
 );

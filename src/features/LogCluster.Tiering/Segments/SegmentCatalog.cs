@@ -25,7 +25,7 @@ public sealed class SegmentCatalog(
     private readonly Lock _lock = new();
     private readonly Dictionary<TopicIdPartition, Shard> _shards = [];
 
-    private TopicImage? Topic => image().FindTopic(InternalTopic.RemoteLogMetadata.Name);
+    private TopicImage? Topic => image().FindTopic(SystemTopic.RemoteLogMetadata.Name);
 
     /// <summary>Returns the segments of a partition as of the last refresh; null before the first.</summary>
     public PartitionSegments? Find(TopicIdPartition id) =>
@@ -58,7 +58,7 @@ public sealed class SegmentCatalog(
     }
 
     private async Task<TopicImage> TopicAsync() =>
-        Topic ?? await findOrCreateTopic() ?? throw new IOException($"{InternalTopic.RemoteLogMetadata.Name} cannot be created yet");
+        Topic ?? await findOrCreateTopic() ?? throw new IOException($"{SystemTopic.RemoteLogMetadata.Name} cannot be created yet");
 
     private Shard ShardOf(TopicImage topic, TopicIdPartition id) => ShardAt(topic, RemoteRecords.ShardOf(id, topic.Partitions.Count));
 
@@ -76,7 +76,7 @@ public sealed class SegmentCatalog(
     /// <summary>The view of one partition of the metadata topic.</summary>
     private sealed class Shard(Uuid topicId, int index, InternalConsumer consumer, FencingGate gate, TimeProvider time)
         : MaterializedView<ImmutableSortedDictionary<TopicIdPartition, PartitionSegments>>(
-            new(InternalTopic.RemoteLogMetadata.Name, index),
+            new(SystemTopic.RemoteLogMetadata.Name, index),
             consumer,
             gate,
             time

@@ -8,7 +8,7 @@ namespace LogCluster.Tiering.Segments;
 /// </summary>
 public class TieringFailpoints
 {
-    public static readonly TieringFailpoints Right = new();
+    public static readonly TieringFailpoints None = new();
 
     /// <summary>
     /// Returns whether a segment is readable. The objects of an unfinished upload may be missing, or be deleted at any time.

@@ -9,7 +9,7 @@ namespace LogCluster.SchemaFormats.Avro;
 /// <summary>
 /// Decodes Avro binary data to readable JSON: most unions become their bare value, decimals become numbers, and times use ISO 8601.
 /// </summary>
-internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBudget effort)
+internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBudget workBudget)
 {
     /// <summary>
     /// The maximum size of a decimal shown as a number. Longer decimals are shown as bytes, because formatting takes quadratic time.
@@ -21,7 +21,7 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
 
     public void Read(AvroType type)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (OnlyChecks)
             json.Flush();
         switch (type.Kind)
@@ -85,7 +85,7 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
     {
         if (OnlyChecks)
             return "";
-        effort.Spend(2L * text.Length);
+        workBudget.Spend(2L * text.Length);
         return text;
     }
 

@@ -13,13 +13,13 @@ namespace LogCluster.SchemaFormats.Avro;
 /// branch.
 /// </summary>
 /// <param name="isDefault">The value is the default of a field, for which the specification allows only one form.</param>
-internal sealed class AvroEncoder(WorkBudget effort, bool isDefault)
+internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
 {
     /// <summary>Encodes a value. Returns null on success, or else the path and the error, in which case the output is invalid.</summary>
     public string? TryWrite(AvroType type, JsonElement value, ArrayBufferWriter<byte> output)
     {
-        using var level = effort.Descend();
-        effort.Spend(value.SizeBytes() + type.Symbols.Length + type.Branches.Length);
+        using var level = workBudget.Descend();
+        workBudget.Spend(value.SizeBytes() + type.Symbols.Length + type.Branches.Length);
         switch (type.Kind, value.ValueKind)
         {
             case (AvroKind.Null, JsonValueKind.Null):

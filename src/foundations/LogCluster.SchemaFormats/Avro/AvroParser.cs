@@ -5,7 +5,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Avro;
 
 /// <summary>Parses Avro schemas. A schema may use named types from schemas that the same parser has read before.</summary>
-internal sealed class AvroParser(WorkBudget effort)
+internal sealed class AvroParser(WorkBudget workBudget)
 {
     private const int NameLengthMax = 500;
     private const int ScaleMax = 1_000;
@@ -34,7 +34,7 @@ internal sealed class AvroParser(WorkBudget effort)
             if (
                 isStrict
                 && field.Default is { } value
-                && new AvroEncoder(effort, isDefault: true).TryWrite(field.Type, value, new()) is not null
+                && new AvroEncoder(workBudget, isDefault: true).TryWrite(field.Type, value, new()) is not null
             )
                 throw new SchemaException($"The default {value.Shown()} of the field {field.Name} is no {field.Type}.");
         }
@@ -44,7 +44,7 @@ internal sealed class AvroParser(WorkBudget effort)
 
     private AvroType TypeOf(JsonElement json, string space)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (json.ValueKind == JsonValueKind.Array)
             return UnionOf(json, space);
         var word = json.AsText() ?? json.Find("type")?.AsText() ?? throw new SchemaException($"{json.Shown()} names no type.");
@@ -140,7 +140,7 @@ internal sealed class AvroParser(WorkBudget effort)
 
     private string Qualified(string name, string space)
     {
-        effort.Spend(4L * space.Length);
+        workBudget.Spend(4L * space.Length);
         return name.Contains('.', StringComparison.Ordinal) || space.Length == 0 ? name.TrimStart('.') : $"{space}.{name}";
     }
 

@@ -3,7 +3,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Avro;
 
 /// <summary>Checks Avro compatibility by the "Schema Resolution" rules of the specification. Single use.</summary>
-internal sealed class AvroResolution(WorkBudget effort)
+internal sealed class AvroResolution(WorkBudget workBudget)
 {
     private readonly HashSet<(AvroType, AvroType)> _compared = [];
     private readonly List<Conflict> _conflicts = [];
@@ -16,7 +16,7 @@ internal sealed class AvroResolution(WorkBudget effort)
 
     private void Compare(AvroType reader, AvroType writer, string place)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (writer.Kind == AvroKind.Union)
         {
             foreach (var branch in writer.Branches)
@@ -40,7 +40,7 @@ internal sealed class AvroResolution(WorkBudget effort)
 
     private bool Matches(AvroType reader, AvroType writer)
     {
-        effort.Spend(WorkBudget.PartSteps + reader.Aliases.Length);
+        workBudget.Spend(WorkBudget.PartSteps + reader.Aliases.Length);
         return (writer.Kind, reader.Kind) switch
         {
             (>= AvroKind.Int and <= AvroKind.Double, <= AvroKind.Double) => reader.Kind >= writer.Kind,
@@ -52,7 +52,7 @@ internal sealed class AvroResolution(WorkBudget effort)
 
     private void CompareContent(AvroType reader, AvroType writer, string place)
     {
-        effort.Spend(WorkBudget.PartSteps * (reader.Symbols.Length + writer.Symbols.Length + writer.Fields.Length));
+        workBudget.Spend(WorkBudget.PartSteps * (reader.Symbols.Length + writer.Symbols.Length + writer.Fields.Length));
         if (reader.Element is { } element)
             Compare(element, writer.Element!, $"{place}[]");
         if (reader.SizeBytes != writer.SizeBytes)
@@ -64,7 +64,7 @@ internal sealed class AvroResolution(WorkBudget effort)
         var written = writer.Fields.ToDictionary(field => field.Name, StringComparer.Ordinal);
         foreach (var field in reader.Fields)
         {
-            effort.Spend(WorkBudget.PartSteps * (1 + field.Aliases.Length));
+            workBudget.Spend(WorkBudget.PartSteps * (1 + field.Aliases.Length));
             var inner = $"{reader.ShortName}.{field.Name}";
             if (field.Aliases.Prepend(field.Name).FirstOrDefault(written.ContainsKey) is { } name)
                 Compare(field.Type, written[name].Type, inner);

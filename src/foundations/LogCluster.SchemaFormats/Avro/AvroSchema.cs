@@ -9,9 +9,9 @@ internal sealed class AvroSchema : Schema
 {
     private readonly AvroType _root;
 
-    public AvroSchema(string text, List<(string Name, string Text)> imports, WorkBudget effort, bool isNew)
+    public AvroSchema(string text, List<(string Name, string Text)> imports, WorkBudget workBudget, bool isNew)
     {
-        var parser = new AvroParser(effort);
+        var parser = new AvroParser(workBudget);
         foreach (var import in imports)
             parser.Parse(JsonForms.ParseSchema(import.Text), isStrict: false);
         _root = parser.Parse(JsonForms.ParseSchema(text), isNew);
@@ -33,34 +33,34 @@ internal sealed class AvroSchema : Schema
     /// <summary>Whether the schema is plain "bytes", which Confluent's serializers write without a length prefix.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
 
-    private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
-        new AvroResolution(effort).ConflictsOf(_root, ((AvroSchema)writer)._root);
+    private protected override List<Conflict> Compare(Schema writer, WorkBudget workBudget) =>
+        new AvroResolution(workBudget).ConflictsOf(_root, ((AvroSchema)writer)._root);
 
-    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget workBudget) =>
         Guard(() =>
         {
             using var discarded = new Utf8JsonWriter(Stream.Null);
-            Read(payload, discarded, effort, onlyChecks: true);
+            Read(payload, discarded, workBudget, onlyChecks: true);
             return true;
         });
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort) =>
-        Read(payload, json, effort, onlyChecks: false);
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget workBudget) =>
+        Read(payload, json, workBudget, onlyChecks: false);
 
-    private void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort, bool onlyChecks)
+    private void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget workBudget, bool onlyChecks)
     {
         var input = new ByteCursor(payload);
-        new AvroDecoder(input, json, effort) { OnlyChecks = onlyChecks }.Read(
+        new AvroDecoder(input, json, workBudget) { OnlyChecks = onlyChecks }.Read(
             IsRaw ? new(AvroKind.Fixed, default) { SizeBytes = payload.Length, Scale = _root.Scale } : _root
         );
         if (!input.Rest.IsEmpty)
             throw new SchemaException("More bytes follow the value.");
     }
 
-    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort)
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget workBudget)
     {
         var encoded = new ArrayBufferWriter<byte>();
-        if (new AvroEncoder(effort, isDefault: false).TryWrite(_root, value, encoded) is { } fault)
+        if (new AvroEncoder(workBudget, isDefault: false).TryWrite(_root, value, encoded) is { } fault)
             throw new SchemaException($"${fault}.");
         var bytes = new ByteCursor(encoded.WrittenMemory);
         if (IsRaw)

@@ -17,25 +17,25 @@ public abstract class Schema
     public virtual string Meaning => NormalText;
 
     /// <summary>Returns the reasons why this schema cannot read all data of the writer schema; empty if it is compatible.</summary>
-    public IReadOnlyList<Conflict> ConflictsReading(Schema writer, WorkBudget effort) =>
+    public IReadOnlyList<Conflict> ConflictsReading(Schema writer, WorkBudget workBudget) =>
         writer.GetType() == GetType()
-            ? Guard(() => Compare(writer, effort))
+            ? Guard(() => Compare(writer, workBudget))
             : [new("the schema", "the two have different formats", "Keep the format, or use another subject")];
 
     /// <summary>Decodes the payload that follows the schema id to UTF-8 JSON.</summary>
-    public virtual byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
-        Guard(() => JsonForms.Write(json => Read(payload, json, effort)));
+    public virtual byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget workBudget) =>
+        Guard(() => JsonForms.Write(json => Read(payload, json, workBudget)));
 
     /// <summary>Validates the payload that follows the schema id. Throws if it does not match this schema.</summary>
-    public virtual void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) => Decode(payload, effort);
+    public virtual void Validate(ReadOnlyMemory<byte> payload, WorkBudget workBudget) => Decode(payload, workBudget);
 
     /// <summary>Encodes JSON as the payload that follows the schema id.</summary>
     /// <param name="message">The Protobuf message name; null for the first one.</param>
-    public byte[] Encode(ReadOnlyMemory<byte> json, WorkBudget effort, string? message = null) =>
+    public byte[] Encode(ReadOnlyMemory<byte> json, WorkBudget workBudget, string? message = null) =>
         Guard(() =>
         {
             var output = new ArrayBufferWriter<byte>();
-            Write(JsonForms.Parse(json.Span), message, output, effort);
+            Write(JsonForms.Parse(json.Span), message, output, workBudget);
             return output.WrittenSpan.ToArray();
         });
 
@@ -56,11 +56,11 @@ public abstract class Schema
         }
     }
 
-    private protected abstract List<Conflict> Compare(Schema writer, WorkBudget effort);
+    private protected abstract List<Conflict> Compare(Schema writer, WorkBudget workBudget);
 
-    private protected abstract void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort);
+    private protected abstract void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget workBudget);
 
-    private protected abstract void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort);
+    private protected abstract void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget workBudget);
 }
 
 /// <summary>One reason why a reader's schema cannot read the data of a writer's.</summary>

@@ -5,7 +5,7 @@ namespace LogCluster.SchemaFormats.Common;
 
 /// <summary>
 /// Limits the work and the depth of one task, so a hostile schema or record costs only its request. A step is about the work for one byte.
-/// Beyond a limit it throws <see cref="TooCostlyException"/>. Not thread-safe.
+/// Beyond a limit it throws <see cref="WorkLimitException"/>. Not thread-safe.
 /// </summary>
 public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
 {
@@ -29,7 +29,7 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
     {
         StepsSpent += count;
         if (StepsLeft < 0)
-            throw new TooCostlyException("It takes too much work.");
+            throw new WorkLimitException("It takes too much work.");
     }
 
     /// <summary>Enters one nesting level, until the result is disposed.</summary>
@@ -37,14 +37,14 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
     {
         Spend(PartSteps);
         if (_depth >= DepthMax || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
-            throw new TooCostlyException("It is nested too deeply, or refers to itself without end.");
+            throw new WorkLimitException("It is nested too deeply, or refers to itself without end.");
         _depth++;
         return new(this);
     }
 
-    public readonly struct Level(WorkBudget effort) : IDisposable
+    public readonly struct Level(WorkBudget workBudget) : IDisposable
     {
-        public void Dispose() => effort._depth--;
+        public void Dispose() => workBudget._depth--;
     }
 }
 
@@ -52,4 +52,4 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
 public class SchemaException(string message, Exception? reason = null) : Exception(message, reason);
 
 /// <summary>Thrown when a task exhausts its <see cref="WorkBudget"/>.</summary>
-public sealed class TooCostlyException(string message) : SchemaException(message);
+public sealed class WorkLimitException(string message) : SchemaException(message);

@@ -8,7 +8,7 @@ namespace LogCluster.SchemaFormats.Json;
 /// Checks JSON Schema compatibility by proving that the reader accepts every value that the writer does. Without a proof, it reports a
 /// conflict. The writer is a conjunction of rules, so ignoring one of its keywords is always safe. Single use.
 /// </summary>
-internal sealed class JsonInclusion(WorkBudget effort)
+internal sealed class JsonInclusion(WorkBudget workBudget)
 {
     private const string Loosen = "A reader may only allow more than the writer";
     private const int ComparisonSteps = 200;
@@ -23,7 +23,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
         ["contains"],
     ];
 
-    private readonly JsonValidator _validator = new(effort);
+    private readonly JsonValidator _validator = new(workBudget);
     private readonly Dictionary<JsonRule, int> _numbers = [];
 
     /// <summary>
@@ -33,8 +33,8 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
     public Conflict? Compare(JsonRule reader, List<JsonRule> writer, string place)
     {
-        using var level = effort.Descend();
-        effort.Spend(ComparisonSteps + place.Length);
+        using var level = workBudget.Descend();
+        workBudget.Spend(ComparisonSteps + place.Length);
         if (reader.IsAnything || writer.Exists(rule => AreSame(reader, rule, [])))
             return null;
         var count = _assumed.Count;
@@ -56,7 +56,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
     /// <summary>Expands rules to disjunctive normal form: each valid value satisfies all rules of at least one case.</summary>
     private List<List<JsonRule>> CasesOf(IEnumerable<JsonRule> rules)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         List<List<JsonRule>> cases =
         [
             [],
@@ -75,7 +75,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
         void Multiply(List<List<JsonRule>> factor)
         {
-            effort.Spend(WorkBudget.PartSteps * cases.Sum(one => 1L + one.Count) * factor.Sum(one => 1L + one.Count));
+            workBudget.Spend(WorkBudget.PartSteps * cases.Sum(one => 1L + one.Count) * factor.Sum(one => 1L + one.Count));
             cases = [.. cases.SelectMany(_ => factor, (left, right) => left.Union(right).ToList())];
         }
     }
@@ -100,8 +100,8 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
     private Conflict? CompareKind(JsonRule reader, List<JsonRule> writer, JsonKinds kind, string place)
     {
-        using var level = effort.Descend();
-        effort.Spend(ComparisonSteps);
+        using var level = workBudget.Descend();
+        workBudget.Spend(ComparisonSteps);
         if (!reader.Kinds.HasFlag(kind))
             return new(
                 place,
@@ -198,7 +198,7 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
     private Conflict? CompareObjects(JsonRule reader, List<JsonRule> writer, string place)
     {
-        effort.Spend(WorkBudget.PartSteps * (long)reader.Required.Count * writer.Count);
+        workBudget.Spend(WorkBudget.PartSteps * (long)reader.Required.Count * writer.Count);
         if (reader.Required.FirstOrDefault(name => !writer.Exists(rule => rule.Required.Contains(name))) is { } missing)
             return new(
                 $"{place}.{missing}",
@@ -277,10 +277,10 @@ internal sealed class JsonInclusion(WorkBudget effort)
 
     private bool AreSame(JsonRule left, JsonRule right, HashSet<(JsonRule, JsonRule)> visited)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (!visited.Add((left, right)))
             return true;
-        effort.Spend(right.Required.Sum(name => 4L + name.Length) + (left.Values?.Keys.Sum(value => 4L + value.Length) ?? 0));
+        workBudget.Spend(right.Required.Sum(name => 4L + name.Length) + (left.Values?.Keys.Sum(value => 4L + value.Length) ?? 0));
         return OutlineOf(left) == OutlineOf(right)
             && left.Required.SetEquals(right.Required)
             && left.Values?.Keys.All(right.Values!.ContainsKey) != false

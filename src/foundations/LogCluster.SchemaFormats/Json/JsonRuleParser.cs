@@ -10,7 +10,7 @@ namespace LogCluster.SchemaFormats.Json;
 /// documents. Single use.
 /// </summary>
 /// <param name="isStrict">If false, a <c>$ref</c> without a target allows everything: another registry may have fetched it.</param>
-internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
+internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
 {
     /// <summary>The work charged per rule, which uses much more memory than its text.</summary>
     private const int RuleSteps = 1_500;
@@ -48,7 +48,7 @@ internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
 
     private Uri Resolve(Uri origin, string address)
     {
-        effort.Spend(4L * (origin.OriginalString.Length + address.Length));
+        workBudget.Spend(4L * (origin.OriginalString.Length + address.Length));
         return address.Length == 0 ? origin : new(origin, address);
     }
 
@@ -70,8 +70,8 @@ internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
     {
         if (place.Rule is { } known)
             return known;
-        using var level = effort.Descend();
-        effort.Spend(RuleSteps);
+        using var level = workBudget.Descend();
+        workBudget.Spend(RuleSteps);
         var rule = place.Rule = new() { Kinds = place.Json.ValueKind == JsonValueKind.False ? JsonKinds.None : JsonKinds.All };
         if (place.Json.ValueKind is JsonValueKind.True or JsonValueKind.False)
             return rule;
@@ -208,7 +208,7 @@ internal sealed class JsonRuleParser(WorkBudget effort, bool isStrict)
     {
         if (place.Json.ValueKind != JsonValueKind.Array)
             return Read(place);
-        effort.Spend(RuleSteps);
+        workBudget.Spend(RuleSteps);
         var rule = new JsonRule();
         rule.Required.UnionWith(place.Json.EnumerateArray().Select(name => name.ToString()));
         return rule;

@@ -12,10 +12,10 @@ internal sealed class JsonSchema : Schema
 
     private readonly JsonRule _root;
 
-    public JsonSchema(string text, List<(string Name, string Text)> imports, WorkBudget effort, bool isNew)
+    public JsonSchema(string text, List<(string Name, string Text)> imports, WorkBudget workBudget, bool isNew)
     {
         var document = JsonForms.ParseSchema(text);
-        _root = new JsonRuleParser(effort, isNew).Parse(document, imports);
+        _root = new JsonRuleParser(workBudget, isNew).Parse(document, imports);
         Text = JsonForms.TextOf(document.WriteTo);
         NormalText = JsonForms.TextOf(json => JsonForms.WriteSorted(json, document));
     }
@@ -24,24 +24,24 @@ internal sealed class JsonSchema : Schema
 
     public override string NormalText { get; }
 
-    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) =>
-        Guard(() => Checked(ParsePaid(ByteCursor.AsUtf8(payload), effort), effort));
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget workBudget) =>
+        Guard(() => Checked(ParsePaid(ByteCursor.AsUtf8(payload), workBudget), workBudget));
 
-    private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
-        new JsonInclusion(effort).Compare(_root, [((JsonSchema)writer)._root], "$") is { } conflict ? [conflict] : [];
+    private protected override List<Conflict> Compare(Schema writer, WorkBudget workBudget) =>
+        new JsonInclusion(workBudget).Compare(_root, [((JsonSchema)writer)._root], "$") is { } conflict ? [conflict] : [];
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort) =>
-        ParsePaid(payload.Span, effort).WriteTo(json);
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget workBudget) =>
+        ParsePaid(payload.Span, workBudget).WriteTo(json);
 
-    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort) =>
-        output.Write(JsonForms.Write(Checked(value, effort).WriteTo));
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget workBudget) =>
+        output.Write(JsonForms.Write(Checked(value, workBudget).WriteTo));
 
-    private static JsonElement ParsePaid(ReadOnlySpan<byte> payload, WorkBudget effort)
+    private static JsonElement ParsePaid(ReadOnlySpan<byte> payload, WorkBudget workBudget)
     {
-        effort.Spend(StepsPerByte * payload.Length);
+        workBudget.Spend(StepsPerByte * payload.Length);
         return JsonForms.Parse(payload);
     }
 
-    private JsonElement Checked(JsonElement value, WorkBudget effort) =>
-        new JsonValidator(effort).FaultOf(_root, value) is { } fault ? throw new SchemaException($"${fault}.") : value;
+    private JsonElement Checked(JsonElement value, WorkBudget workBudget) =>
+        new JsonValidator(workBudget).FaultOf(_root, value) is { } fault ? throw new SchemaException($"${fault}.") : value;
 }

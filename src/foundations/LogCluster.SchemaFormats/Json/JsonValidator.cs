@@ -7,7 +7,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Json;
 
 /// <summary>Validates JSON values against rules, within a work budget. <c>format</c> is only an annotation. Not thread-safe.</summary>
-internal sealed partial class JsonValidator(WorkBudget effort)
+internal sealed partial class JsonValidator(WorkBudget workBudget)
 {
     /// <summary>The minimum work charged for compiling a pattern. Repetition can expand a short pattern into a large automaton.</summary>
     private const int CompilationSteps = 200_000;
@@ -22,9 +22,9 @@ internal sealed partial class JsonValidator(WorkBudget effort)
     /// <param name="evaluated">Gets the properties or positions that the rule has looked at, if the value is valid.</param>
     public string? FaultOf(JsonRule rule, JsonElement value, HashSet<string>? evaluated = null)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         var isContainer = value.ValueKind is JsonValueKind.Object or JsonValueKind.Array;
-        effort.Spend(
+        workBudget.Spend(
             rule.Values is not null || rule.HasUniqueItems ? 8L * value.SizeBytes()
             : isContainer ? 0
             : value.SizeBytes()
@@ -46,7 +46,7 @@ internal sealed partial class JsonValidator(WorkBudget effort)
                     $" does not match {Excerpt.Of(pattern)}",
                 _ => null,
             };
-        effort.Spend(WorkBudget.PartSteps * (seen?.Count ?? 0));
+        workBudget.Spend(WorkBudget.PartSteps * (seen?.Count ?? 0));
         if (fault is null)
             evaluated?.UnionWith(seen!);
         return fault;
@@ -55,7 +55,7 @@ internal sealed partial class JsonValidator(WorkBudget effort)
     /// <summary>Returns the subschemas of a rule that apply to a property.</summary>
     public List<JsonRule> RulesOf(JsonRule rule, string property)
     {
-        effort.Spend(WorkBudget.PartSteps + property.Length);
+        workBudget.Spend(WorkBudget.PartSteps + property.Length);
         List<JsonRule> rules = rule["properties"].TryGetValue(property, out var named) ? [named] : [];
         foreach (var (pattern, part) in rule["patternProperties"])
         {
@@ -113,17 +113,17 @@ internal sealed partial class JsonValidator(WorkBudget effort)
     private string? FaultOfObject(JsonRule rule, JsonElement value, JsonRule? rest, HashSet<string>? seen)
     {
         var members = value.Members();
-        effort.Spend((WorkBudget.PartSteps * (long)value.GetPropertyCount()) + (value.SizeBytes() / 8));
+        workBudget.Spend((WorkBudget.PartSteps * (long)value.GetPropertyCount()) + (value.SizeBytes() / 8));
         foreach (var name in rule.Required)
         {
-            effort.Spend(1 + name.Length);
+            workBudget.Spend(1 + name.Length);
             if (!members.ContainsKey(name))
                 return $".{Excerpt.Of(name)} is missing";
         }
 
         foreach (var (name, dependent) in rule["dependentSchemas"].Concat(rule["dependentRequired"]))
         {
-            effort.Spend(1 + name.Length);
+            workBudget.Spend(1 + name.Length);
             if (members.ContainsKey(name) && FaultOf(dependent, value, seen) is { } fault)
                 return fault;
         }
@@ -149,7 +149,7 @@ internal sealed partial class JsonValidator(WorkBudget effort)
 
     private string? FaultOfArray(JsonRule rule, JsonElement value, JsonRule? rest, HashSet<string>? seen)
     {
-        effort.Spend(WorkBudget.PartSteps * (long)value.GetArrayLength());
+        workBudget.Spend(WorkBudget.PartSteps * (long)value.GetArrayLength());
         if (
             rule.HasUniqueItems
             && value.EnumerateArray().DistinctBy(JsonForms.Identity, StringComparer.Ordinal).Count() < value.GetArrayLength()
@@ -176,13 +176,13 @@ internal sealed partial class JsonValidator(WorkBudget effort)
 
     private bool? Matches(string pattern, string text)
     {
-        effort.Spend(1 + pattern.Length);
-        if (!effort.Patterns.TryGetValue(pattern, out var matcher))
+        workBudget.Spend(1 + pattern.Length);
+        if (!workBudget.Patterns.TryGetValue(pattern, out var matcher))
         {
             // The effort keeps each automaton, so it pays for that memory.
             var allocatedBytes = GC.GetAllocatedBytesForCurrentThread();
-            effort.Patterns[pattern] = matcher = Compile(pattern);
-            effort.Spend(Math.Max(0, GC.GetAllocatedBytesForCurrentThread() - allocatedBytes - CompilationSteps));
+            workBudget.Patterns[pattern] = matcher = Compile(pattern);
+            workBudget.Spend(Math.Max(0, GC.GetAllocatedBytesForCurrentThread() - allocatedBytes - CompilationSteps));
         }
 
         if (matcher is null)
@@ -192,15 +192,15 @@ internal sealed partial class JsonValidator(WorkBudget effort)
         }
 
         // A matcher that runs out has then spent more than the effort has.
-        var steps = matcher.StepsLeft = effort.StepsLeft + 1;
+        var steps = matcher.StepsLeft = workBudget.StepsLeft + 1;
         var isMatch = matcher.Matches(text);
-        effort.Spend(steps - matcher.StepsLeft);
+        workBudget.Spend(steps - matcher.StepsLeft);
         return isMatch;
     }
 
     private PatternMatcher? Compile(string pattern)
     {
-        effort.Spend(CompilationSteps);
+        workBudget.Spend(CompilationSteps);
         try
         {
             var translated = Escape().Replace(pattern, escape => escape.Length == 2 ? escape.Value : $"\\x{{{escape.Value[2..]}}}");

@@ -6,7 +6,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// Checks Protobuf compatibility by the rules of "Updating a message type" in the language guide. Message names must match too, because
 /// deserializers look up classes by name. Single use.
 /// </summary>
-internal sealed class ProtoEvolution(WorkBudget effort)
+internal sealed class ProtoEvolution(WorkBudget workBudget)
 {
     private const string NewNumber = "Keep the field as it is, or use a new number";
 
@@ -39,10 +39,10 @@ internal sealed class ProtoEvolution(WorkBudget effort)
 
     private void Compare(ProtoMessage reader, ProtoMessage writer)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (!_compared.Add(writer))
             return;
-        effort.Spend((WorkBudget.PartSteps + (long)reader.Name.Length) * (reader.Fields.Count + writer.Fields.Count));
+        workBudget.Spend((WorkBudget.PartSteps + (long)reader.Name.Length) * (reader.Fields.Count + writer.Fields.Count));
         foreach (var field in reader.Fields.Values)
         {
             var (written, place) = (writer.Fields.GetValueOrDefault(field.Number), $"{reader}.{field.Name}");

@@ -10,12 +10,12 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// Converts Protobuf messages to and from JSON. Unlike the standard mapping, it keeps the schema's field names, includes zero values and
 /// writes 64-bit integers as numbers, so that users can search for them.
 /// </summary>
-internal sealed class ProtoJson(WorkBudget effort)
+internal sealed class ProtoJson(WorkBudget workBudget)
 {
     public void Decode(ProtoMessage message, ReadOnlyMemory<byte> bytes, Utf8JsonWriter json)
     {
-        using var level = effort.Descend();
-        var found = ProtoWire.Read(message, bytes, effort);
+        using var level = workBudget.Descend();
+        var found = ProtoWire.Read(message, bytes, workBudget);
         if (
             message.IsTimestamp
             && (int)ValueOf(found, 2).Bits is var nanos
@@ -30,7 +30,7 @@ internal sealed class ProtoJson(WorkBudget effort)
         json.WriteStartObject();
         foreach (var field in message.Fields.Values)
         {
-            effort.Spend(WorkBudget.PartSteps + (2L * field.Name.Length));
+            workBudget.Spend(WorkBudget.PartSteps + (2L * field.Name.Length));
             var values = found.GetValueOrDefault(field.Number);
             if (values is null && field.IsRequired)
                 throw Missing(message, field);
@@ -50,7 +50,7 @@ internal sealed class ProtoJson(WorkBudget effort)
 
     public ReadOnlyMemory<byte> Encode(ProtoMessage message, JsonElement value)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         var output = new ArrayBufferWriter<byte>();
         if (message.IsTimestamp && value.AsTicks() is { } ticks)
         {
@@ -73,7 +73,7 @@ internal sealed class ProtoJson(WorkBudget effort)
             )
             .OrderBy(member => member.Field.Number)
             .ToList();
-        effort.Spend(message.Fields.Count);
+        workBudget.Spend(message.Fields.Count);
         if (
             message.Fields.Values.Where(field => field.IsRequired).Except(given.Select(member => member.Field)).FirstOrDefault() is
             { } missing
@@ -117,7 +117,7 @@ internal sealed class ProtoJson(WorkBudget effort)
     private void DecodeMap(ProtoMessage entry, List<ProtoValue> values, Utf8JsonWriter json)
     {
         json.WriteStartObject();
-        foreach (var pair in values.Select(value => ProtoWire.Read(entry, value.Bytes, effort)))
+        foreach (var pair in values.Select(value => ProtoWire.Read(entry, value.Bytes, workBudget)))
         {
             if (entry.Fields[1].IsNumeric)
                 json.WritePropertyName(TextOf(entry.Fields[1], ValueOf(pair, 1)));
@@ -132,7 +132,7 @@ internal sealed class ProtoJson(WorkBudget effort)
     private string TextOf(ProtoField field, ProtoValue value)
     {
         var text = ProtoWire.TextOf(field, value.Bits);
-        effort.Spend(2L * text.Length);
+        workBudget.Spend(2L * text.Length);
         return text;
     }
 

@@ -12,14 +12,14 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
     public string Text => Constant ?? Encoding.UTF8.GetString(Bytes ?? []);
 
     /// <summary>Reads <c>a.b = 1</c> as <c>a = { b: 1 }</c>.</summary>
-    public static ProtoOption Read(ProtoTokens tokens, WorkBudget effort)
+    public static ProtoOption Read(ProtoTokens tokens, WorkBudget workBudget)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         var name = ReadName(tokens, "(", ")");
         if (tokens.Skip("."))
-            return new(name, Members: [Read(tokens, effort)]);
+            return new(name, Members: [Read(tokens, workBudget)]);
         tokens.Expect("=");
-        return ReadValue(name, tokens, effort);
+        return ReadValue(name, tokens, workBudget);
     }
 
     /// <summary>Writes the option as a field of a message, such as <c>google.protobuf.FieldOptions</c>.</summary>
@@ -44,9 +44,9 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         return $"({name}";
     }
 
-    private static ProtoOption ReadValue(string name, ProtoTokens tokens, WorkBudget effort)
+    private static ProtoOption ReadValue(string name, ProtoTokens tokens, WorkBudget workBudget)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (tokens.IsAtString)
             return new(name, Bytes: tokens.ReadBytes());
         if (!tokens.Skip("{"))
@@ -59,11 +59,11 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
             if (tokens.Skip("["))
             {
                 for (; !tokens.Skip("]"); tokens.Skip(","))
-                    members.Add(ReadValue(member, tokens, effort));
+                    members.Add(ReadValue(member, tokens, workBudget));
             }
             else
             {
-                members.Add(ReadValue(member, tokens, effort));
+                members.Add(ReadValue(member, tokens, workBudget));
             }
 
             tokens.Skip(",");

@@ -6,7 +6,7 @@ using LogCluster.SchemaFormats.Common;
 namespace LogCluster.SchemaFormats.Protobuf;
 
 /// <summary>Parses a proto2, proto3 or edition 2023 .proto file into a descriptor with unresolved names and options. Single use.</summary>
-internal sealed class ProtoParser(string text, WorkBudget effort)
+internal sealed class ProtoParser(string text, WorkBudget workBudget)
 {
     public const int FieldNumberMax = (1 << 29) - 1;
 
@@ -17,7 +17,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
         .Except([ProtoKind.Message, ProtoKind.Enum])
         .ToDictionary(ProtoField.WordOf, StringComparer.Ordinal);
 
-    private readonly ProtoTokens _tokens = new(text, effort);
+    private readonly ProtoTokens _tokens = new(text, workBudget);
     private readonly FileDescriptorProto _file = new();
 
     /// <summary>The names of the enclosing messages, each preceded by a dot.</summary>
@@ -41,7 +41,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
             else if (_tokens.Skip("import"))
                 ReadImport();
             else if (_tokens.Skip("option"))
-                Options.Add((_file.Options ??= new(), _scope, Ended(ProtoOption.Read(_tokens, effort))));
+                Options.Add((_file.Options ??= new(), _scope, Ended(ProtoOption.Read(_tokens, workBudget))));
             else if (_tokens.Skip("message"))
                 _file.MessageType.Add(ReadMessage(_tokens.ReadName()));
             else if (_tokens.Skip("enum"))
@@ -97,7 +97,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
         while (!_tokens.Skip("}"))
         {
             if (_tokens.Skip("option"))
-                Options.Add((options(), _scope, Ended(ProtoOption.Read(_tokens, effort))));
+                Options.Add((options(), _scope, Ended(ProtoOption.Read(_tokens, workBudget))));
             else if (!_tokens.Skip(";"))
                 readStatement();
         }
@@ -175,7 +175,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
             );
         } while (_tokens.Skip(","));
         // The options of ranges are only for the compiler.
-        ReadBrackets(() => ProtoOption.Read(_tokens, effort));
+        ReadBrackets(() => ProtoOption.Read(_tokens, workBudget));
         _tokens.Expect(";");
     }
 
@@ -248,7 +248,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
 
     private void ReadFieldOption(FieldDescriptorProto field)
     {
-        var option = ProtoOption.Read(_tokens, effort);
+        var option = ProtoOption.Read(_tokens, workBudget);
         if (option.Name == "json_name")
             field.JsonName = option.Text;
         else if (option.Name != "default")
@@ -288,7 +288,7 @@ internal sealed class ProtoParser(string text, WorkBudget effort)
                 var value = new EnumValueDescriptorProto { Name = _tokens.ReadName() };
                 _tokens.Expect("=");
                 value.Number = _tokens.ReadInt();
-                ReadBrackets(() => Options.Add((value.Options ??= new(), _scope, ProtoOption.Read(_tokens, effort))));
+                ReadBrackets(() => Options.Add((value.Options ??= new(), _scope, ProtoOption.Read(_tokens, workBudget))));
                 type.Value.Add(Ended(value));
             }
         );

@@ -9,7 +9,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// Prints a resolved descriptor as a .proto file. Messages keep their order, because records name them by their positions. Single use.
 /// </summary>
 /// <param name="isSorted">Sorts imports, enums and fields.</param>
-internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, bool isSorted, WorkBudget effort)
+internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, bool isSorted, WorkBudget workBudget)
 {
     private readonly StringBuilder _text = new();
     private int _depth;
@@ -42,13 +42,13 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
 
     private void Line(string line)
     {
-        effort.Spend(4L * (_depth + line.Length));
+        workBudget.Spend(4L * (_depth + line.Length));
         _text.Append(' ', 2 * _depth).Append(line).Append('\n');
     }
 
     private void Block(string head, IMessage? options, Action printBody)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         if (_depth == 0)
             Line("");
         Line($"{head} {{");
@@ -183,10 +183,10 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
 
     private List<(string Name, string Text)> MembersOf(ProtoMessage message, ReadOnlyMemory<byte> bytes)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         return
         [
-            .. from found in ProtoWire.Read(message, bytes, effort)
+            .. from found in ProtoWire.Read(message, bytes, workBudget)
             let field = message.Fields[found.Key]
             from value in found.Value
             select (field.Name, TextOf(field, value)),
@@ -206,7 +206,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
                 .Replace("infinity", "inf", StringComparison.Ordinal),
             _ => ProtoWire.TextOf(field, value.Bits),
         };
-        effort.Spend(4L * (field.Name.Length + text.Length));
+        workBudget.Spend(4L * (field.Name.Length + text.Length));
         return text;
     }
 }

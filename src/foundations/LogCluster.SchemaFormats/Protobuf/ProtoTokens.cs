@@ -13,12 +13,12 @@ internal sealed partial class ProtoTokens
     private const int TokenSteps = 300;
 
     private readonly string _text;
-    private readonly WorkBudget _effort;
+    private readonly WorkBudget _workBudget;
     private int _end;
 
-    public ProtoTokens(string text, WorkBudget effort)
+    public ProtoTokens(string text, WorkBudget workBudget)
     {
-        (_text, _effort) = (text, effort);
+        (_text, _workBudget) = (text, workBudget);
         Advance();
     }
 
@@ -121,7 +121,7 @@ internal sealed partial class ProtoTokens
         var former = Next;
         do
         {
-            _effort.Spend(TokenSteps);
+            _workBudget.Spend(TokenSteps);
             var match = Token().Match(_text, _end);
             _end += match.Length;
             Next = match.Value.TrimStart('\uFEFF').TrimStart();

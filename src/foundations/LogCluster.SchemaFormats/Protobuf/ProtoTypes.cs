@@ -7,7 +7,7 @@ namespace LogCluster.SchemaFormats.Protobuf;
 /// <summary>
 /// The symbol table of a file and its imports, keyed by full name with a leading dot. Adding a file resolves and validates its names.
 /// </summary>
-internal sealed class ProtoTypes(WorkBudget effort)
+internal sealed class ProtoTypes(WorkBudget workBudget)
 {
     public const int NameLengthMax = 1_000;
 
@@ -63,7 +63,7 @@ internal sealed class ProtoTypes(WorkBudget effort)
 
         string FullName(string name)
         {
-            effort.Spend(WorkBudget.PartSteps * (long)(scope.Length + name.Length));
+            workBudget.Spend(WorkBudget.PartSteps * (long)(scope.Length + name.Length));
             return names.Add(name) ? $"{scope}.{name}" : throw new SchemaException($"The type {Excerpt.Of(name)} is defined twice.");
         }
     }
@@ -73,7 +73,7 @@ internal sealed class ProtoTypes(WorkBudget effort)
     {
         for (var end = name.StartsWith('.') ? 0 : scope.Length; end >= 0; end = scope.AsSpan(0, end).LastIndexOf('.'))
         {
-            effort.Spend(4L * (end + name.Length));
+            workBudget.Spend(4L * (end + name.Length));
             yield return $"{scope.AsSpan(0, end)}.{name.TrimStart('.')}";
         }
     }
@@ -101,7 +101,7 @@ internal sealed class ProtoTypes(WorkBudget effort)
     private void AddField(ProtoMessage message, ProtoField field)
     {
         var type = message.Descriptor;
-        effort.Spend(type.ReservedRange.Count + type.ReservedName.Count);
+        workBudget.Spend(type.ReservedRange.Count + type.ReservedName.Count);
         if (message.Fields.ContainsKey(field.Number) || message.Named.GetValueOrDefault(field.Name)?.Name == field.Name)
             throw new SchemaException($"{message} has the name or the number of the field {field.Name} twice.");
         if (
@@ -117,11 +117,11 @@ internal sealed class ProtoTypes(WorkBudget effort)
     {
         foreach (var field in fields)
         {
-            effort.Spend(WorkBudget.PartSteps * (long)scope.Length);
+            workBudget.Spend(WorkBudget.PartSteps * (long)scope.Length);
             var (owner, name) = (MessageOf(field.Extendee, scope), $"{scope}.{field.Name}");
             field.Extendee = owner.Name;
             var linked = Link(field, $"[{name[1..]}]", scope, file);
-            effort.Spend(owner.Descriptor.ExtensionRange.Count);
+            workBudget.Spend(owner.Descriptor.ExtensionRange.Count);
             if (owner.IsMapEntry || !owner.Descriptor.ExtensionRange.Any(range => field.Number >= range.Start && field.Number < range.End))
                 throw new SchemaException($"{owner} allows no extension with the number {field.Number}.");
             owner.Fields[field.Number] = owner.Named[linked.Name] = _extensions[name] = linked;

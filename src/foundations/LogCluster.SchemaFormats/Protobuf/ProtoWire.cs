@@ -22,13 +22,13 @@ internal static class ProtoWire
     }
 
     /// <summary>Decodes the values of known fields, keyed by field number. A singular field has one value.</summary>
-    public static SortedDictionary<int, List<ProtoValue>> Read(ProtoMessage message, ReadOnlyMemory<byte> bytes, WorkBudget effort)
+    public static SortedDictionary<int, List<ProtoValue>> Read(ProtoMessage message, ReadOnlyMemory<byte> bytes, WorkBudget workBudget)
     {
         var (input, found) = (new ByteCursor(bytes), new SortedDictionary<int, List<ProtoValue>>());
         while (!input.Rest.IsEmpty)
         {
             var tag = input.ReadVarint();
-            var value = ReadValue(input, tag, effort);
+            var value = ReadValue(input, tag, workBudget);
             if (!message.Fields.TryGetValue((int)(tag >> 3), out var field))
                 continue;
             if (!found.TryGetValue(field.Number, out var values))
@@ -38,7 +38,7 @@ internal static class ProtoWire
             else if (field is { IsNumeric: true, IsRepeated: true } && tag == TagOf(field, WireType.Sized))
             {
                 for (var packed = new ByteCursor(value.Bytes); !packed.Rest.IsEmpty; )
-                    values.Add(ReadValue(packed, TagOf(field), effort));
+                    values.Add(ReadValue(packed, TagOf(field), workBudget));
             }
             else
                 throw new SchemaException($"The field {field.Name} of {message} has no {field.TypeText}.");
@@ -47,7 +47,7 @@ internal static class ProtoWire
         foreach (var (number, values) in found.Where(one => one.Value.Count > 1 && !message.Fields[one.Key].IsRepeated))
         {
             // The last value wins, but the parts of a message are merged.
-            effort.Spend(values.Sum(part => 4L * part.Bytes.Length));
+            workBudget.Spend(values.Sum(part => 4L * part.Bytes.Length));
             values[0] = message.Fields[number].Message is null
                 ? values[^1]
                 : new(0, values.SelectMany(part => part.Bytes.ToArray()).ToArray());
@@ -133,9 +133,9 @@ internal static class ProtoWire
             _ => WireType.Varint,
         };
 
-    private static ProtoValue ReadValue(ByteCursor input, ulong tag, WorkBudget effort)
+    private static ProtoValue ReadValue(ByteCursor input, ulong tag, WorkBudget workBudget)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         switch (tag is < 8 or > uint.MaxValue ? WireType.GroupEnd : (WireType)(tag & 7))
         {
             case WireType.Varint:
@@ -149,7 +149,7 @@ internal static class ProtoWire
             case WireType.GroupStart:
                 var (start, left) = (input.Rest, input.Rest.Length);
                 for (; input.ReadVarint() is var inner && inner != tag + 1; left = input.Rest.Length)
-                    ReadValue(input, inner, effort);
+                    ReadValue(input, inner, workBudget);
                 return new(0, start[..^left]);
             default:
                 throw new SchemaException($"{tag} is no tag of a field.");

@@ -21,14 +21,14 @@ public sealed class ProtobufSchema : Schema
     private readonly List<ProtoMessage> _outermost;
     private readonly Dictionary<string, ProtoMessage> _messages;
 
-    internal ProtobufSchema(string text, List<(string Name, string Text)> imports, WorkBudget effort, bool isNew)
+    internal ProtobufSchema(string text, List<(string Name, string Text)> imports, WorkBudget workBudget, bool isNew)
     {
         try
         {
-            var loader = new ProtoLoader(imports, effort);
+            var loader = new ProtoLoader(imports, workBudget);
             (_file, _outermost) = loader.Load(text, isNew);
-            Text = new ProtoPrinter(_file, loader.Types, isSorted: false, effort).Print(_outermost);
-            NormalText = new ProtoPrinter(_file, loader.Types, isSorted: true, effort).Print(_outermost);
+            Text = new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget).Print(_outermost);
+            NormalText = new ProtoPrinter(_file, loader.Types, isSorted: true, workBudget).Print(_outermost);
             _messages = loader.Types.Messages;
             _file.Name = "default";
         }
@@ -48,31 +48,34 @@ public sealed class ProtobufSchema : Schema
     /// <summary>
     /// Decodes a payload to JSON. Without a message index, as written by the kafkajs registry client, it uses the first message type.
     /// </summary>
-    public override byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget effort)
+    public override byte[] Decode(ReadOnlyMemory<byte> payload, WorkBudget workBudget)
     {
         try
         {
-            return base.Decode(payload, effort);
+            return base.Decode(payload, workBudget);
         }
         catch (SchemaException) when (payload.Span is [] or [>= FirstTag, ..])
         {
-            return base.Decode((byte[])[0, .. payload.Span], effort);
+            return base.Decode((byte[])[0, .. payload.Span], workBudget);
         }
     }
 
     /// <summary>Validates a payload. Requires the message index, as Confluent's deserializers do.</summary>
-    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget effort) => base.Decode(payload, effort);
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget workBudget) => base.Decode(payload, workBudget);
 
-    private protected override List<Conflict> Compare(Schema writer, WorkBudget effort) =>
-        new ProtoEvolution(effort).ConflictsOf(_messages, ((ProtobufSchema)writer)._outermost.SelectMany(message => message.WithNested));
+    private protected override List<Conflict> Compare(Schema writer, WorkBudget workBudget) =>
+        new ProtoEvolution(workBudget).ConflictsOf(
+            _messages,
+            ((ProtobufSchema)writer)._outermost.SelectMany(message => message.WithNested)
+        );
 
-    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget effort)
+    private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget workBudget)
     {
-        var (message, body) = Locate(payload, countsMapEntries: true, effort);
-        var other = Locate(payload, countsMapEntries: false, effort);
-        if (other.Message is not null && other.Message != message && !(message is { IsMapEntry: false } && Fits(message, body, effort)))
+        var (message, body) = Locate(payload, countsMapEntries: true, workBudget);
+        var other = Locate(payload, countsMapEntries: false, workBudget);
+        if (other.Message is not null && other.Message != message && !(message is { IsMapEntry: false } && Fits(message, body, workBudget)))
             (message, body) = other;
-        new ProtoJson(effort).Decode(message ?? throw new SchemaException("The schema has no message at that position."), body, json);
+        new ProtoJson(workBudget).Decode(message ?? throw new SchemaException("The schema has no message at that position."), body, json);
     }
 
     /// <summary>
@@ -82,7 +85,7 @@ public sealed class ProtobufSchema : Schema
     private (ProtoMessage? Message, ReadOnlyMemory<byte> Body) Locate(
         ReadOnlyMemory<byte> payload,
         bool countsMapEntries,
-        WorkBudget effort
+        WorkBudget workBudget
     )
     {
         var input = new ByteCursor(payload);
@@ -90,7 +93,7 @@ public sealed class ProtobufSchema : Schema
         ProtoMessage? message = At(_outermost, count > 0 ? input.ReadZigzag() : count);
         for (; count > 1 && message is not null; count--)
         {
-            effort.Spend(message.Nested.Count);
+            workBudget.Spend(message.Nested.Count);
             message = message
                 .Nested.Where(one => countsMapEntries || !one.IsMapEntry)
                 .ElementAtOrDefault(int.CreateSaturating(input.ReadZigzag()));
@@ -99,20 +102,20 @@ public sealed class ProtobufSchema : Schema
         return (message, input.Rest);
     }
 
-    private static bool Fits(ProtoMessage message, ReadOnlyMemory<byte> body, WorkBudget effort)
+    private static bool Fits(ProtoMessage message, ReadOnlyMemory<byte> body, WorkBudget workBudget)
     {
         try
         {
-            ProtoWire.Read(message, body, effort);
+            ProtoWire.Read(message, body, workBudget);
             return true;
         }
-        catch (SchemaException e) when (e is not TooCostlyException)
+        catch (SchemaException e) when (e is not WorkLimitException)
         {
             return false;
         }
     }
 
-    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget effort)
+    private protected override void Write(JsonElement value, string? message, ArrayBufferWriter<byte> output, WorkBudget workBudget)
     {
         var wanted = message is null
             ? At(_outermost, 0)
@@ -127,7 +130,7 @@ public sealed class ProtobufSchema : Schema
         // A single zero stands for the first message.
         foreach (var number in path is [0] ? path : path.Prepend(path.Count))
             output.WriteZigzag(number);
-        output.Write(new ProtoJson(effort).Encode(wanted, value).Span);
+        output.Write(new ProtoJson(workBudget).Encode(wanted, value).Span);
     }
 
     private static ProtoMessage At(List<ProtoMessage> messages, long index) =>
@@ -137,26 +140,26 @@ public sealed class ProtobufSchema : Schema
 }
 
 /// <summary>Loads a file after its imports, each of them once.</summary>
-internal sealed class ProtoLoader(List<(string Name, string Text)> imports, WorkBudget effort)
+internal sealed class ProtoLoader(List<(string Name, string Text)> imports, WorkBudget workBudget)
 {
     private readonly HashSet<string> _loaded = new(StringComparer.Ordinal);
 
-    public ProtoTypes Types { get; } = new(effort);
+    public ProtoTypes Types { get; } = new(workBudget);
 
     /// <param name="isStrict">If false, an unknown option or import is ignored, as other registries do.</param>
     public (FileDescriptorProto File, List<ProtoMessage> Messages) Load(string text, bool isStrict)
     {
-        using var level = effort.Descend();
+        using var level = workBudget.Descend();
         Import(BuiltInProtos.DescriptorPath, isStrict);
         // Only the parser checks names and nesting, so a descriptor passes it too.
         if (Base64.IsValid(text))
         {
-            effort.Spend(4L * WorkBudget.PartSteps * text.Length);
+            workBudget.Spend(4L * WorkBudget.PartSteps * text.Length);
             var given = FileDescriptorProto.Parser.ParseFrom(Convert.FromBase64String(text));
-            text = new ProtoPrinter(given, Types, isSorted: false, effort).Print(Add(given, isStrict));
+            text = new ProtoPrinter(given, Types, isSorted: false, workBudget).Print(Add(given, isStrict));
         }
 
-        var parser = new ProtoParser(text, effort);
+        var parser = new ProtoParser(text, workBudget);
         var file = parser.Parse();
         var messages = Add(file, isStrict);
         foreach (var (target, scope, option) in parser.Options)
@@ -169,7 +172,7 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Work
                 );
                 target.MergeFrom(bytes.WrittenSpan);
             }
-            catch (SchemaException e) when (!isStrict && e is not TooCostlyException)
+            catch (SchemaException e) when (!isStrict && e is not WorkLimitException)
             {
                 // No record depends on such an option.
             }

@@ -15,7 +15,7 @@ internal sealed class IdentityProvider(string name, Uri address, TlsContext? tru
     private const int ResponseBytesMax = 1 << 20;
 
     /// <summary>While the first name server is down, the first look-up alone takes five seconds.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(10);
 
     public string Name => name;
 
@@ -42,7 +42,7 @@ internal sealed class IdentityProvider(string name, Uri address, TlsContext? tru
             if (IsFile)
                 return await File.ReadAllTextAsync(address.LocalPath);
             using var handler = new SocketsHttpHandler { ConnectCallback = OutgoingSockets.ConnectHttpAsync, SslOptions = tls?.Options };
-            using var http = new HttpClient(handler) { Timeout = Patience, MaxResponseContentBufferSize = ResponseBytesMax };
+            using var http = new HttpClient(handler) { Timeout = DefaultTimeout, MaxResponseContentBufferSize = ResponseBytesMax };
             using var request = new HttpRequestMessage(HttpMethod.Get, address);
             prepare?.Invoke(request);
             using var response = await http.SendAsync(request);

@@ -10,7 +10,7 @@ namespace LogCluster.Replication.InSync;
 internal class InSyncFailpoints : DivergenceFailpoints
 #pragma warning restore CA1852
 {
-    public static readonly InSyncFailpoints Right = new();
+    public static readonly InSyncFailpoints None = new();
 
     /// <summary>min.insync.replicas requires no more replicas than the partition has.</summary>
     public virtual int EffectiveMinInSync(int configured, int replicaCount) => Math.Min(configured, replicaCount);

@@ -108,7 +108,12 @@ internal sealed class InSyncLeader
         var followers = _followers;
         if (followers.Length == 0)
             return logEndOffset;
-        if (!_parameters.Rules.MayCommit(InSync.Members.Length, _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount)))
+        if (
+            !_parameters.Failpoints.MayCommit(
+                InSync.Members.Length,
+                _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount)
+            )
+        )
             return -1;
         var committed = logEndOffset;
         foreach (var follower in followers)
@@ -121,8 +126,8 @@ internal sealed class InSyncLeader
     }
 
     private bool HoldsBack(FollowerProgress follower, long logEndOffset, long monotonicMs) =>
-        _parameters.Rules.HoldsBack(
-            _parameters.Rules.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
+        _parameters.Failpoints.HoldsBack(
+            _parameters.Failpoints.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
             IsAboutToJoin(follower, logEndOffset, monotonicMs)
         );
 
@@ -133,11 +138,11 @@ internal sealed class InSyncLeader
 
     private bool IsEligible(FollowerProgress follower) =>
         !follower.LacksSpace
-        && _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
+        && _parameters.Failpoints.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
 
     public void RenewLease(FollowerProgress follower, in ReplicaFetch fetch, long monotonicMs)
     {
-        if (_parameters.Rules.LeaseStartMs(fetch.SentAfterMs, monotonicMs) is { } startMs)
+        if (_parameters.Failpoints.LeaseStartMs(fetch.SentAfterMs, monotonicMs) is { } startMs)
             follower.LeaseEndMs = Math.Max(follower.LeaseEndMs, startMs + LeaseMs);
     }
 
@@ -145,7 +150,7 @@ internal sealed class InSyncLeader
     public bool HasLease(int minInSyncReplicas, long monotonicMs)
     {
         // Below min.insync.replicas the controller may also elect a former member of the ISR (KIP-966).
-        var isBelowMin = InSync.Members.Length < _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
+        var isBelowMin = InSync.Members.Length < _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
         return _followers
             .Where(follower => isBelowMin || InSync.Members.Contains(follower.Broker) || InSync.Pending?.Contains(follower.Broker) == true)
             .All(follower => monotonicMs <= follower.LeaseEndMs);
@@ -164,7 +169,7 @@ internal sealed class InSyncLeader
             !IsRecovering
             && InSync.Pending is null
             && !InSync.Members.Contains(follower.Broker)
-            && _parameters.Rules.MayJoin(follower.EndOffset, highWatermark, EpochStartOffset)
+            && _parameters.Failpoints.MayJoin(follower.EndOffset, highWatermark, EpochStartOffset)
             && IsEligible(follower);
         return joins ? Propose(InSync.Members.Append(follower.Broker)) : null;
     }
@@ -294,6 +299,6 @@ internal sealed record ReplicaParameters(
     Uuid TopicId,
     int Partition,
     IReplicaBrokers Brokers,
-    InSyncFailpoints Rules,
+    InSyncFailpoints Failpoints,
     long ReplicaLagMsMax
 );

@@ -50,7 +50,7 @@ public sealed class Partition
             topicId,
             log.Partition.Partition,
             context.Brokers,
-            context.Rules,
+            context.Failpoints,
             context.ReplicaLagMsMax
         );
         _core = new PartitionCore(parameters, leadership, HighWatermark.Current);

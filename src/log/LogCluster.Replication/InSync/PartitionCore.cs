@@ -145,7 +145,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         if (answer.Diverging is { } diverging)
             return new FollowerStep
             {
-                TruncateTo = Math.Min(parameters.Rules.TruncationOffset(log.EndOf(diverging.Epoch), diverging), log.EndOffset),
+                TruncateTo = Math.Min(parameters.Failpoints.TruncationOffset(log.EndOf(diverging.Epoch), diverging), log.EndOffset),
             };
         var batches = WholeBatches(answer.Records, log.EndOffset);
         return new FollowerStep { RestartAt = FirstOffsetAround(batches.Span, log), Batches = batches };
@@ -206,7 +206,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
 
     /// <summary>The follower's log has all that the leader sent with this high watermark.</summary>
     public void OnFollowed(long leaderHighWatermark, long logEndOffset) =>
-        HighWatermark = Math.Max(HighWatermark, parameters.Rules.FollowerHighWatermark(leaderHighWatermark, logEndOffset));
+        HighWatermark = Math.Max(HighWatermark, parameters.Failpoints.FollowerHighWatermark(leaderHighWatermark, logEndOffset));
 
     /// <summary>
     /// The follower's log ends here now. Returns how many committed records were lost: only an unclean election, or disks that lost

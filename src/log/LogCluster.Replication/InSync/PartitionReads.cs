@@ -41,7 +41,7 @@ public sealed class PartitionReads
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         var highWatermark = _partition.HighWatermark.Current;
         var lastStableOffset = Log.LastStableOffset(highWatermark);
-        var end = _context.Rules.ReadEnd(readCommitted, highWatermark, lastStableOffset);
+        var end = _context.Failpoints.ReadEnd(readCommitted, highWatermark, lastStableOffset);
         _context.Interleave?.Invoke();
         try
         {
@@ -117,7 +117,7 @@ public sealed class PartitionReads
     }
 
     private OffsetAndEpoch? DivergenceOf(in ReplicaFetch fetch) =>
-        _context.Rules.DivergenceOf(
+        _context.Failpoints.DivergenceOf(
             Log.LeaderEpochs.EndOffsetFor(fetch.LastFetchedEpoch, Log.LogEndOffset),
             new OffsetAndEpoch(fetch.Offset, fetch.LastFetchedEpoch)
         );
@@ -243,7 +243,7 @@ public sealed class PartitionReads
             return ErrorCode.UnknownTopicOrPartition;
         if (_partition.IsOffline)
             return ErrorCode.KafkaStorageError;
-        if (_context.Rules.CheckEpoch(currentEpoch, leadership.Epoch) is var fault and not ErrorCode.None)
+        if (_context.Failpoints.CheckEpoch(currentEpoch, leadership.Epoch) is var fault and not ErrorCode.None)
             return fault;
         return alsoFollower || leadership.Leader == _context.Self ? ErrorCode.None : ErrorCode.NotLeaderOrFollower;
     }

@@ -37,7 +37,7 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     /// </summary>
     public Action<Partition>? InterleaveChange { get; init; }
 
-    internal InSyncFailpoints Rules { get; init; } = InSyncFailpoints.Right;
+    internal InSyncFailpoints Failpoints { get; init; } = InSyncFailpoints.None;
 
     /// <summary>A clock for time limits: it never goes back, and starts anywhere.</summary>
     internal long MonotonicMs => Time.MonotonicMs();

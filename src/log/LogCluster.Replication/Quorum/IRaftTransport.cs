@@ -22,4 +22,4 @@ public interface IRaftTransport
 
 /// <summary>The answer to another replica's request.</summary>
 /// <param name="Records">The batches for a fetch, which the receiver must dispose; null when there are none.</param>
-public sealed record RaftAnswer(RaftResponse Response, IByteRegion? Records);
+public sealed record RaftReply(RaftResponse Response, IByteRegion? Records);

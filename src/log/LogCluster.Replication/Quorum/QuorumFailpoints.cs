@@ -11,7 +11,7 @@ namespace LogCluster.Replication.Quorum;
 internal class QuorumFailpoints : DivergenceFailpoints
 #pragma warning restore CA1852
 {
-    public static readonly QuorumFailpoints Right = new();
+    public static readonly QuorumFailpoints None = new();
 
     /// <summary>A voter votes only for a log that is as up to date as its own (Raft, 5.4.1).</summary>
     public virtual bool IsUpToDate(OffsetAndEpoch candidate, OffsetAndEpoch own) => candidate.Reaches(own);

@@ -23,7 +23,7 @@ namespace LogCluster.Replication.Quorum;
 internal sealed class QuorumState(
     ReplicaKey self,
     RaftOptions options,
-    QuorumFailpoints rules,
+    QuorumFailpoints failpoints,
     LogOutline log,
     VoterHistory voters,
     ElectionState election,
@@ -39,7 +39,7 @@ internal sealed class QuorumState(
 
     public RaftOptions Options { get; } = options;
 
-    public QuorumFailpoints Rules { get; } = rules;
+    public QuorumFailpoints Failpoints { get; } = failpoints;
 
     public LogOutline Log { get; } = log;
 
@@ -54,7 +54,8 @@ internal sealed class QuorumState(
     /// Its own vote counts only if it is a voter (Ongaro's dissertation, 4.2.2). A replica that lost records must not lead.
     /// </summary>
     public bool MayCampaign =>
-        Rules.LostEnd(Log) is null && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
+        Failpoints.LostEnd(Log) is null
+        && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
 
     public ElectionState Election { get; private set; } = election;
 

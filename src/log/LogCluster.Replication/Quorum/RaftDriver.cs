@@ -40,7 +40,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private readonly long _startedAt;
     private readonly List<RaftRequest> _toSend = [];
     private RaftOutput.LeadershipChanged? _newLeadership;
-    private RaftAnswer? _answer;
+    private RaftReply? _answer;
     private int _answerBytesMax;
     private long _requestId;
     private (long EndOffset, long HighWatermark, NodeId Leader, LeaderEpoch Epoch) _announced;
@@ -159,7 +159,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// Answers another replica. A fetch that finds nothing new is held for up to <paramref name="wait"/>; one that finds something
     /// gets about <paramref name="bytesMax"/> of it. Null when this replica has stopped, and for a request whose epoch cannot be true.
     /// </summary>
-    public async ValueTask<RaftAnswer?> HandleAsync(RaftRequest request, TimeSpan wait, int bytesMax)
+    public async ValueTask<RaftReply?> HandleAsync(RaftRequest request, TimeSpan wait, int bytesMax)
     {
         if (request.Epoch.Value - Math.Max(LeaderEpoch.Value, 0) > EpochLeapMax)
             return null;
@@ -227,13 +227,13 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
 
     private static RaftResponse WithIdOf(RaftResponse response, RaftRequest request) => response with { RequestId = request.RequestId };
 
-    private static bool IsEmpty(RaftAnswer answer, RaftRequest request) =>
+    private static bool IsEmpty(RaftReply answer, RaftRequest request) =>
         answer is { Records: null, Response: RaftFetchResponse { Error: ErrorCode.None, Diverging: null, Snapshot: null } response }
         && response.HighWatermark <= ((RaftFetchRequest)request).HighWatermark;
 
-    private RaftAnswer? Answer(RaftRequest request, int bytesMax)
+    private RaftReply? Answer(RaftRequest request, int bytesMax)
     {
-        RaftAnswer? answer = null;
+        RaftReply? answer = null;
         Run(node =>
         {
             // Requests of different connections may have the same id.
@@ -432,7 +432,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
                 HighWatermark.Advance(advanced.Offset);
                 break;
             case RaftOutput.Send { Message: RaftResponse response }:
-                _answer = new RaftAnswer(
+                _answer = new RaftReply(
                     response,
                     response is RaftFetchResponse { ReadFrom: { } offset } ? Read(offset, _answerBytesMax) : null
                 );

@@ -18,7 +18,7 @@ public sealed class DurableTopics
     private volatile bool _isEmpty = true;
 
     /// <summary>Whether any log needs a flush filter. A durable AMQP queue needs one even if it reads a non-durable topic.</summary>
-    public bool NeedsFilters => !_isEmpty || _image.FindTopic(InternalTopic.AmqpTopology.Name) is not null;
+    public bool NeedsFilters => !_isEmpty || _image.FindTopic(SystemTopic.AmqpTopology.Name) is not null;
 
     internal bool IsEmpty => _isEmpty;
 
@@ -29,7 +29,7 @@ public sealed class DurableTopics
         {
             if (
                 image.FindTopic(id) is { } topic
-                && InternalTopic.Find(topic.Name, image) is null
+                && SystemTopic.Find(topic.Name, image) is null
                 && new TopicConfigs(node, image.ConfigsOf(ConfigResource.Topic(topic.Name))).IsDurable
             )
                 _ids[id] = true;
@@ -47,9 +47,9 @@ public sealed class DurableTopics
     /// </summary>
     public IFlushFilter? FilterOf(string topic, TopicConfigs configs) =>
         !NeedsFilters || configs.IsDurable || configs.Effective("flush.policy").Source == ConfigSource.DynamicTopic ? null
-        : topic == InternalTopic.Offsets.Name ? new OffsetsFlushFilter(this)
-        : topic == InternalTopic.Transactions.Name ? new TransactionFlushFilter(this)
-        : topic == InternalTopic.ShareState.Name ? new ShareStateFlushFilter(this)
+        : topic == SystemTopic.Offsets.Name ? new OffsetsFlushFilter(this)
+        : topic == SystemTopic.Transactions.Name ? new TransactionFlushFilter(this)
+        : topic == SystemTopic.ShareState.Name ? new ShareStateFlushFilter(this)
         : configs.ExchangeType is not null ? new ExchangeFlushFilter(this, TargetsOf(topic))
         : null;
 

@@ -70,7 +70,7 @@ internal sealed record TransactionFlushFilter(DurableTopics Durable) : StateFlus
             return false;
         // A record without partitions assigns an epoch, which must fence the previous producer after a power failure too.
         return transaction.TransactionPartitions is not [_, ..] topics
-            || topics.Exists(topic => topic.Topic == InternalTopic.Offsets.Name || Durable.MayContain(topic.Topic));
+            || topics.Exists(topic => topic.Topic == SystemTopic.Offsets.Name || Durable.MayContain(topic.Topic));
     }
 }
 

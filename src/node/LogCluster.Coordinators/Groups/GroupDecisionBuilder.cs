@@ -31,7 +31,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
     /// <summary>The cluster's metadata, which stays the same for the whole command.</summary>
     public MetadataImage Image { get; } = shard.Context.Image;
 
-    public GroupFailpoints Rules => Settings.Rules;
+    public GroupFailpoints Failpoints => Settings.Failpoints;
 
     /// <summary>The client that sent the command. Null for a timer, and for a command that changes nothing that people ask about.</summary>
     public Requester? Requester { get; init; }

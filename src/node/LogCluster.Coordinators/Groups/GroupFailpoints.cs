@@ -12,7 +12,7 @@ namespace LogCluster.Coordinators.Groups;
 internal class GroupFailpoints
 #pragma warning restore CA1852
 {
-    public static readonly GroupFailpoints Right = new();
+    public static readonly GroupFailpoints None = new();
 
     /// <summary>A member of another generation may have lost its partitions to another member.</summary>
     public virtual bool IsCurrent(int generation, int current) => generation == current;

@@ -32,12 +32,12 @@ public sealed record GroupSettings
     /// <summary>How long a response waits for its records to be committed.</summary>
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    internal GroupFailpoints Rules { get; init; } = GroupFailpoints.Right;
+    internal GroupFailpoints Failpoints { get; init; } = GroupFailpoints.None;
 
-    internal MemberFailpoints MemberFailpoints { get; init; } = MemberFailpoints.Right;
+    internal MemberFailpoints MemberFailpoints { get; init; } = MemberFailpoints.None;
 
     /// <summary>The rules of the hosts that run the shards.</summary>
-    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.Right;
+    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.None;
 
     public static GroupSettings From(NodeConfig config) =>
         new()

@@ -15,7 +15,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     /// Decides what the request does to the transaction. Without an error, <c>MustWrite</c> is false for a request whose outcome is decided
     /// already.
     /// </summary>
-    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionFailpoints rules)
+    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionFailpoints failpoints)
     {
         // The producer has begun its next transaction, before each partition has the marker of the last one.
         if (HasOwnEpoch && current.IsEnding && current.NextProducer == (Producer.ProducerId, Producer.ProducerEpoch))
@@ -23,13 +23,13 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
         var isRetry = HasOwnEpoch && IsRetry(current, Producer);
         if (current.ProducerId != Producer.ProducerId && !isRetry)
             return (ErrorCode.InvalidProducerIdMapping, false);
-        if (!isRetry && !rules.IsCurrent(Producer.ProducerEpoch, current.ProducerEpoch))
+        if (!isRetry && !failpoints.IsCurrent(Producer.ProducerEpoch, current.ProducerEpoch))
             return (ErrorCode.ProducerFenced, false);
         if (current.State == TransactionState.Ongoing)
             return (ErrorCode.None, true);
         if (HasOwnEpoch && !isRetry)
             return IsCommit ? (ErrorCode.InvalidTxnState, false) : (ErrorCode.None, true);
-        return current.State != TransactionState.Empty && rules.IsSameOutcome(IsCommit, current.IsCommitting)
+        return current.State != TransactionState.Empty && failpoints.IsSameOutcome(IsCommit, current.IsCommitting)
             ? (ErrorCode.None, false)
             : (ErrorCode.InvalidTxnState, false);
     }
@@ -53,14 +53,15 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     }
 
     /// <summary>The decided outcome. It is complete at once when no partition needs a marker.</summary>
-    public Transaction Next(Transaction current, TransactionFailpoints rules, long wallClockMs)
+    public Transaction Next(Transaction current, TransactionFailpoints failpoints, long wallClockMs)
     {
-        Invariant.Check(!HasOwnEpoch || !rules.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
+        Invariant.Check(!HasOwnEpoch || !failpoints.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
         var isOngoing = current.State == TransactionState.Ongoing;
         var next = current.To(IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, wallClockMs) with
         {
-            ProducerEpoch = HasOwnEpoch ? rules.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
-            NextProducerId = HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
+            ProducerEpoch = HasOwnEpoch ? failpoints.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
+            NextProducerId =
+                HasOwnEpoch && failpoints.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
             StartedMs = isOngoing ? current.StartedMs : wallClockMs,
             ClientVersion = HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
         };

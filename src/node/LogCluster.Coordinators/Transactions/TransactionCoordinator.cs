@@ -44,7 +44,7 @@ public sealed class TransactionCoordinator : ICoordinator
         {
             FailureReport = reason => _context.OnFailure(shard, reason),
             SkipsDamage = true,
-            Rules = _settings.HostFailpoints,
+            Failpoints = _settings.HostFailpoints,
         };
     }
 
@@ -244,9 +244,9 @@ public sealed class TransactionCoordinator : ICoordinator
     /// <summary>
     /// Counts the transactions of all shards, for the metrics. Null while a shard is being loaded, because less would look healthy.
     /// </summary>
-    public async Task<TransactionFigures?> CountAsync()
+    public async Task<TransactionStats?> CountAsync()
     {
-        var none = TransactionFigures.Of([], 0);
+        var none = TransactionStats.Of([], 0);
         var running = _shards
             .Partitions.Select(index =>
                 _shards.RunAsync(

@@ -39,9 +39,9 @@ internal static class TransactionDescriptions
 }
 
 /// <summary>Transactional ids by the state of their transaction, and how long the oldest open transaction has been open.</summary>
-public sealed record TransactionFigures(IReadOnlyDictionary<string, long> States, TimeSpan OldestDuration)
+public sealed record TransactionStats(IReadOnlyDictionary<string, long> States, TimeSpan OldestDuration)
 {
-    internal static TransactionFigures Of(IEnumerable<Transaction> transactions, long wallClockMs)
+    internal static TransactionStats Of(IEnumerable<Transaction> transactions, long wallClockMs)
     {
         var states = Enum.GetNames<TransactionState>().ToDictionary(name => name, _ => 0L, StringComparer.Ordinal);
         var oldestMs = wallClockMs;
@@ -52,10 +52,10 @@ public sealed record TransactionFigures(IReadOnlyDictionary<string, long> States
                 oldestMs = Math.Min(oldestMs, transaction.StartedMs);
         }
 
-        return new TransactionFigures(states, TimeSpan.FromMilliseconds(wallClockMs - oldestMs));
+        return new TransactionStats(states, TimeSpan.FromMilliseconds(wallClockMs - oldestMs));
     }
 
-    internal TransactionFigures With(TransactionFigures other) =>
+    internal TransactionStats With(TransactionStats other) =>
         new(
             States.ToDictionary(state => state.Key, state => state.Value + other.States[state.Key], StringComparer.Ordinal),
             OldestDuration > other.OldestDuration ? OldestDuration : other.OldestDuration

@@ -8,7 +8,7 @@ namespace LogCluster.Coordinators.Transactions;
 internal class TransactionFailpoints
 #pragma warning restore CA1852
 {
-    public static readonly TransactionFailpoints Right = new();
+    public static readonly TransactionFailpoints None = new();
 
     /// <summary>A producer with another epoch has been fenced, or belongs to an earlier transaction.</summary>
     public virtual bool IsCurrent(short epoch, short current) => epoch == current;

@@ -26,10 +26,10 @@ public sealed record TransactionSettings
     /// <summary>The epoch of the first producer of a transactional id. The simulator begins near the last one.</summary>
     internal short FirstEpoch { get; init; }
 
-    internal TransactionFailpoints Rules { get; init; } = TransactionFailpoints.Right;
+    internal TransactionFailpoints Failpoints { get; init; } = TransactionFailpoints.None;
 
     /// <summary>The rules of the hosts that run the shards.</summary>
-    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.Right;
+    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.None;
 
     public static TransactionSettings From(NodeConfig config) =>
         new()

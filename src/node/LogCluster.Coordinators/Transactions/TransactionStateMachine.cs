@@ -34,7 +34,7 @@ internal sealed class TransactionStateMachine(
 
     public bool HasDerivedState => true;
 
-    private TransactionFailpoints Rules => settings.Rules;
+    private TransactionFailpoints Failpoints => settings.Failpoints;
 
     private HostTimers Timers => _timers ?? throw new InvariantViolationException("Only a leader runs commands.");
 
@@ -69,7 +69,7 @@ internal sealed class TransactionStateMachine(
         _timers = timers;
         timers.Schedule(settings.TimeoutCheckIntervalMs, AbortTimedOut);
         timers.Schedule(settings.ExpiryCheckIntervalMs, RemoveExpired);
-        var ending = Table.All.Where(entry => Rules.MustSendAgain(entry.Transaction)).Select(entry => entry.Transaction.Id).ToList();
+        var ending = Table.All.Where(entry => Failpoints.MustSendAgain(entry.Transaction)).Select(entry => entry.Transaction.Id).ToList();
         return new Decision<NoReply>([], default) { Committed = () => ending.ForEach(SendMarkers) };
     }
 
@@ -96,12 +96,12 @@ internal sealed class TransactionStateMachine(
         var current = entry.Transaction;
         if (ProducerInits.Check(entry, init) is var error and not ErrorCode.None)
             return Reply(entry, ProducerGrant.Rejected(error));
-        if (!Rules.MayBegin(current))
+        if (!Failpoints.MayBegin(current))
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
         // The client asks again after the abort.
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
-        var isExhausted = Rules.IsExhausted(current.ProducerEpoch);
+        var isExhausted = Failpoints.IsExhausted(current.ProducerEpoch);
         if (ProducerInits.IsRetry(entry, init) && current.ProducerEpoch <= Transaction.EpochMax)
             return Write(ProducerInits.Same(current, init.TimeoutMs, WallClockMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
@@ -144,7 +144,7 @@ internal sealed class TransactionStateMachine(
         if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
             return Reply(entry, error);
         var current = entry!.Transaction;
-        if (!Rules.MayBegin(current))
+        if (!Failpoints.MayBegin(current))
             return Reply(entry, ErrorCode.ConcurrentTransactions);
         var isOngoing = current.State == TransactionState.Ongoing;
         if (isOngoing && partitions.All(current.Partitions.Contains))
@@ -180,7 +180,7 @@ internal sealed class TransactionStateMachine(
             return ErrorCode.ConcurrentTransactions;
         if (entry is null || entry.Transaction.ProducerId != producer.ProducerId)
             return ErrorCode.InvalidProducerIdMapping;
-        return Rules.IsCurrent(producer.ProducerEpoch, entry.Transaction.ProducerEpoch) ? ErrorCode.None : ErrorCode.ProducerFenced;
+        return Failpoints.IsCurrent(producer.ProducerEpoch, entry.Transaction.ProducerEpoch) ? ErrorCode.None : ErrorCode.ProducerFenced;
     }
 
     /// <summary>Commits or aborts the transaction (EndTxn). The outcome is decided with this record; its markers follow.</summary>
@@ -190,16 +190,16 @@ internal sealed class TransactionStateMachine(
         if (entry is null)
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.InvalidProducerIdMapping));
         var current = entry.Transaction;
-        var step = end.Decide(current, Rules);
+        var step = end.Decide(current, Failpoints);
         if (step.Error != ErrorCode.None)
             return Reply(entry, ProducerGrant.Rejected(step.Error));
         if (!step.MustWrite)
             return Reply(entry, ProducerGrant.OfNext(current));
-        if (end.HasOwnEpoch && Rules.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
+        if (end.HasOwnEpoch && Failpoints.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
         if (end.HasOwnEpoch)
             entry.ReplacedEpoch = current.ProducerEpoch;
-        return Write(end.Next(current, Rules, WallClockMs), ProducerGrant.OfNext);
+        return Write(end.Next(current, Failpoints, WallClockMs), ProducerGrant.OfNext);
     }
 
     /// <summary>
@@ -212,7 +212,7 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ErrorCode.None);
         Invariant.Check(pending.IsCommit == ending.IsCommitting);
         entry.Unmarked.ExceptWith(partitions);
-        if (!Rules.IsComplete(entry.Unmarked.Count))
+        if (!Failpoints.IsComplete(entry.Unmarked.Count))
             return Reply(entry, ErrorCode.None);
         return Write(ending.Completed(WallClockMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
     }
@@ -251,14 +251,14 @@ internal sealed class TransactionStateMachine(
         ).ToList();
 
     /// <summary>The reply depends on nothing, so metrics do not wait for replicas.</summary>
-    public Decision<TransactionFigures?> Count() =>
-        new([], TransactionFigures.Of(Table.All.Select(entry => entry.Transaction), WallClockMs)) { DependsOnOffset = 0 };
+    public Decision<TransactionStats?> Count() =>
+        new([], TransactionStats.Of(Table.All.Select(entry => entry.Transaction), WallClockMs)) { DependsOnOffset = 0 };
 
     private Decision<NoReply> AbortTimedOut()
     {
         var (due, hasMore) = SelectForTurn(entry =>
             entry.Transaction.State == TransactionState.Ongoing
-            && Rules.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(WallClockMs, Timers.ElapsedMs))
+            && Failpoints.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(WallClockMs, Timers.ElapsedMs))
         );
         Timers.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
         var aborted = due.ConvertAll(Fence);
@@ -304,7 +304,7 @@ internal sealed class TransactionStateMachine(
         entry.ReplacedEpoch = ongoing.ProducerEpoch;
         return ongoing.To(TransactionState.PrepareAbort, WallClockMs) with
         {
-            ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch),
+            ProducerEpoch = Failpoints.EpochAfter(ongoing.ProducerEpoch),
             ClientVersion = context.TransactionVersion,
         };
     }

@@ -15,7 +15,7 @@ public static class BackupKeys
 
     /// <summary>Whether a backup copies the log of a topic. Of the cluster's own topics it has the state instead.</summary>
     public static bool Covers(TopicImage topic, MetadataImage image) =>
-        InternalTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
+        SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
 
     /// <summary>AlterConfigs removes all keys that it does not name. That must neither end a backup nor expire restored records.</summary>
     internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)

@@ -167,7 +167,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             return new Fault(ErrorCode.InvalidConfig, loss);
         return image.FindTopic(topic) is null
             ? new Fault(ErrorCode.UnknownTopicOrPartition, $"The topic '{topic}' does not exist.")
-            : InternalTopic.Find(topic, image)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)
+            : SystemTopic.Find(topic, image)?.FaultOfChange(image.ConfigsOf(ConfigResource.Topic(topic)), values)
                 ?? _exchanges.Add(topic, values);
     }
 

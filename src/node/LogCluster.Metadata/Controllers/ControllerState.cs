@@ -106,7 +106,7 @@ public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
     public IReadOnlyList<IMetadataRecord>? BootstrapRecords { get; init; }
 
     /// <summary>The SCRAM users that the configuration adds to a new cluster.</summary>
-    public IReadOnlyList<IMetadataRecord> FirstUsers { get; init; } = [];
+    public IReadOnlyList<IMetadataRecord> InitialUsers { get; init; } = [];
 
     public NodeId Self => Config.NodeId;
 

@@ -39,7 +39,7 @@ internal sealed class ExchangeGraph(MetadataImage image)
             targets
                 .Append(topic)
                 .FirstOrDefault(name =>
-                    TopicNames.FaultOf(name) is not null || InternalTopic.Find(name, image) is not null || name == TopicNames.Metadata
+                    TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is not null || name == TopicNames.Metadata
                 ) is
             { } bad
         )

@@ -160,6 +160,11 @@ internal static class BootstrapRecords
                 ? FeatureLevels.RecordOfOwn(SupportedFeatures.Own.Max, version.FeatureLevel)
                 : record
         );
-        return [.. withOwnLevel, .. defaults.FirstUsers, .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels)];
+        return
+        [
+            .. withOwnLevel,
+            .. defaults.InitialUsers,
+            .. EligibleLeaders.RecordsToEnable(MetadataImage.Empty, defaults.Config, levels),
+        ];
     }
 }

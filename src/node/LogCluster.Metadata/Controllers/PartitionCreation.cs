@@ -57,7 +57,7 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
                 ErrorCode.InvalidPartitions,
                 "An exchange keeps its partitions, or a cancellation would no longer meet its message."
             );
-        if (InternalTopic.Find(topic.Name, _image) is { } system)
+        if (SystemTopic.Find(topic.Name, _image) is { } system)
             return system.RepartitionFault;
 
         var added = wanted.Count - present;

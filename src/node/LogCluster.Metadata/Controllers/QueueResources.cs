@@ -41,9 +41,9 @@ public static class QueueResources
     public static int ReplicationFactorIn(MetadataImage image, NodeConfig config) =>
         Math.Max(
             config.DefaultReplicationFactor,
-            image.FindTopic(InternalTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
+            image.FindTopic(SystemTopic.AmqpTopology.Name)?.Partitions[0] is { } topology
                 ? topology.Replicas.Length - topology.RemovingReplicas.Length
-                : Math.Min(config.Int(InternalTopic.AmqpTopology.ReplicationKey), image.Brokers.Count)
+                : Math.Min(config.Int(SystemTopic.AmqpTopology.ReplicationKey), image.Brokers.Count)
         );
 
     /// <summary>INVALID_CONFIG if a client gives a new topic the id of a queue.</summary>
@@ -63,7 +63,7 @@ public static class QueueResources
     {
         var old = image.ConfigsOf(resource);
         if (
-            resource == ConfigResource.Topic(InternalTopic.ShareState.Name)
+            resource == ConfigResource.Topic(SystemTopic.ShareState.Name)
             && Changes(RetentionBytesKey)
             && values.GetValueOrDefault(RetentionBytesKey)?.Trim() is not (null or "-1")
             && HasQueues(image)

@@ -39,7 +39,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         // An ordinary topic must not take the place of a system topic that does not exist yet.
         foreach (
             var name in similar.Concat(
-                InternalTopic.All.Select(topic => topic.Name).Where(name => InternalTopic.Find(name, _image) is not null)
+                SystemTopic.All.Select(topic => topic.Name).Where(name => SystemTopic.Find(name, _image) is not null)
             )
         )
             _collisions[TopicNames.Normalize(name)] = name;
@@ -71,7 +71,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             return Reject(topic, ErrorCode.TopicAlreadyExists, $"Topic '{topic.Name}' already exists.");
         if (_collisions.TryGetValue(TopicNames.Normalize(topic.Name), out var other) && other != topic.Name)
             return Reject(topic, ErrorCode.InvalidTopicException, $"Topic '{topic.Name}' collides with existing topic: {other}");
-        var system = InternalTopic.Find(topic.Name, _image);
+        var system = SystemTopic.Find(topic.Name, _image);
         system?.Complete(topic, _defaults.Config);
         var configs = topic.Configs.Select(config => KeyValuePair.Create(config.Name, config.Value));
         if (TopicConfigs.Validate(_defaults.Config, configs) is { } badConfig)

@@ -29,7 +29,7 @@ internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allo
         var records = new List<IMetadataRecord>();
         foreach (var topic in topics.Values)
         {
-            var refusal = InternalTopic.Find(topic.Name, image)?.FaultOfDeletion(image) ?? allowance?.Spend(topic.Partitions.Count);
+            var refusal = SystemTopic.Find(topic.Name, image)?.FaultOfDeletion(image) ?? allowance?.Spend(topic.Partitions.Count);
             AddResult(topic.Name, topic.Id, refusal);
             if (refusal is null)
                 records.Add(new RemoveTopicRecord { TopicId = topic.Id });

@@ -23,16 +23,16 @@ public static class StandingWork
 
     /// <summary>The rights that the owner of a topic in this setting needs.</summary>
     /// <param name="source">The source of the exchange; null without one.</param>
-    public static IEnumerable<TopicRight> RightsFor(ConfigResource resource, string key, string topic, ExchangeSource? source) =>
+    public static IEnumerable<TopicPermission> PermissionsFor(ConfigResource resource, string key, string topic, ExchangeSource? source) =>
         key switch
         {
             DeadLetterKey => [new(AclOperation.Write, topic)],
             ExchangeSource.Key => [new(AclOperation.Read, topic)],
-            _ => RightsToDeliver(resource.Name, topic, source),
+            _ => PermissionsToDeliver(resource.Name, topic, source),
         };
 
     /// <summary>A target gets the records of its exchange and of the source, so its owner must be allowed to read both.</summary>
-    public static IEnumerable<TopicRight> RightsToDeliver(string exchange, string target, ExchangeSource? source)
+    public static IEnumerable<TopicPermission> PermissionsToDeliver(string exchange, string target, ExchangeSource? source)
     {
         yield return new(AclOperation.Write, target);
         yield return new(AclOperation.Read, exchange);
@@ -60,4 +60,4 @@ public static class StandingWork
 }
 
 /// <summary>An operation on a topic.</summary>
-public readonly record struct TopicRight(AclOperation Operation, string Topic);
+public readonly record struct TopicPermission(AclOperation Operation, string Topic);

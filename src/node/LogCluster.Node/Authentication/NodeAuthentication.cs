@@ -174,7 +174,7 @@ public sealed class NodeAuthentication
     public void Open(NodeSettings node)
     {
         _node = node;
-        _ = FirstUsers.Parse(_settings.Text(FirstUsers.Key), FirstUsers.Key);
+        _ = InitialUsers.Parse(_settings.Text(InitialUsers.Key), InitialUsers.Key);
         if (node.Quorum is { IsAlone: false, ListenerNames: [var first, ..] })
             ToControllers = OpenClient(node, first, "sasl.mechanism.controller.protocol");
         foreach (var listener in node.AllListeners)

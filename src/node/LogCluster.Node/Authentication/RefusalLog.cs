@@ -15,11 +15,11 @@ internal sealed partial class RefusalLog(ILogger logger, TimeProvider time)
     private const int LinesMax = 10;
 
     /// <summary>Strangers cannot invent these owners, so their number needs no limit.</summary>
-    private readonly LineAllowance<(string, string, string)> _ofUsers = new(int.MaxValue, LinesMax, time, (count, user) =>
+    private readonly LogRateLimiter<(string, string, string)> _ofUsers = new(int.MaxValue, LinesMax, time, (count, user) =>
         LogManyRefusals(logger, count, $"User:{user}")
     );
 
-    private readonly LineAllowance<(string, string, string)> _ofAddresses = new(AddressesMax, LinesMax, time, (count, host) =>
+    private readonly LogRateLimiter<(string, string, string)> _ofAddresses = new(AddressesMax, LinesMax, time, (count, host) =>
         LogManyRefusals(logger, count, host)
     );
 

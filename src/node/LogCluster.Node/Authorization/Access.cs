@@ -140,9 +140,9 @@ public readonly struct Access
     }
 
     /// <summary>Says which of these rights the caller lacks, as a clause; null if it has all.</summary>
-    public string? FindDenial(IEnumerable<TopicRight> rights, bool isAudited)
+    public string? FindDenial(IEnumerable<TopicPermission> permissions, bool isAudited)
     {
-        foreach (var (operation, name) in rights)
+        foreach (var (operation, name) in permissions)
         {
             var topic = Resource.Topic(name);
             if (isAudited ? Check(operation, topic) is not null : !Allows(operation, topic))
@@ -154,12 +154,12 @@ public readonly struct Access
 
     private Fault? CheckWork(ConfigResource resource, List<(string Key, string? Value)> settings, ExchangeSource? source)
     {
-        var rights =
+        var permissions =
             from setting in settings
             from topic in StandingWork.TopicsOf(setting.Key, setting.Value)
-            from right in StandingWork.RightsFor(resource, setting.Key, topic, source)
+            from right in StandingWork.PermissionsFor(resource, setting.Key, topic, source)
             select right;
-        foreach (var (operation, topic) in rights)
+        foreach (var (operation, topic) in permissions)
         {
             if (Check(operation, Resource.Topic(topic)) is { } denial)
                 return denial;

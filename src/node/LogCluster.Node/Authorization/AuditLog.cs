@@ -17,7 +17,7 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
     private const int DenialsPerUserMax = 100;
     private const int ChangeBytesMax = 2_048;
 
-    private readonly LineAllowance<(string Host, AclOperation, Resource)> _allowance = new(
+    private readonly LogRateLimiter<(string Host, AclOperation, Resource)> _allowance = new(
         UsersMax,
         DenialsPerUserMax,
         time,

@@ -57,7 +57,7 @@ public sealed partial class MetadataQuorum : IDisposable
         PartitionLog log,
         MetaProperties meta,
         MetadataCache cache,
-        HostFailpoints rules
+        HostFailpoints failpoints
     )
     {
         (_runtime, _settings, _cache, _clusterId) = (runtime, settings, cache, meta.ClusterId);
@@ -102,7 +102,7 @@ public sealed partial class MetadataQuorum : IDisposable
         var voters = new VoterAdministration(Raft, wire, OwnVoter(settings, self), runtime.Time);
         var defaults = new ControllerDefaults(config, meta.ClusterId)
         {
-            FirstUsers = FirstUsers.Parse(config.InitialScramUsers, FirstUsers.Key),
+            InitialUsers = InitialUsers.Parse(config.InitialScramUsers, InitialUsers.Key),
             BootstrapRecords =
                 Raft.LogEndOffset == 0
                     ? BootstrapFile.Read(runtime.Disk, settings.DataDirectory, records)
@@ -114,7 +114,7 @@ public sealed partial class MetadataQuorum : IDisposable
             runtime.Time
         )
         {
-            Rules = rules,
+            Failpoints = failpoints,
             FailureReport = OnControllerFailure,
         };
         LocalController = new LocalController(
@@ -148,19 +148,19 @@ public sealed partial class MetadataQuorum : IDisposable
     /// Opens the log. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain sentence when that is not
     /// possible.
     /// </summary>
-    /// <param name="rules">Of the host of this node's controller.</param>
+    /// <param name="failpoints">Of the host of this node's controller.</param>
     public static MetadataQuorum Open(
         NodeRuntime runtime,
         NodeSettings settings,
         NodeConfig config,
         LogDirectorySet directories,
         MetadataCache cache,
-        HostFailpoints rules
+        HostFailpoints failpoints
     )
     {
         var directory = directories.Metadata;
         var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.WallClockMs, settings.MakesItsOwnCluster);
-        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, rules);
+        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, failpoints);
         if (settings.MakesItsOwnCluster && quorum.Raft.LogEndOffset == 0 && directories.Logs.FirstOrDefault() is { } orphan)
         {
             quorum.Dispose();

@@ -25,7 +25,7 @@ public sealed class StopCheck(
     /// <summary>
     /// How long the check waits for the active controller to respond, and then for this node to apply what it has committed.
     /// </summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);
 
@@ -35,7 +35,12 @@ public sealed class StopCheck(
     /// </summary>
     private static readonly TimeSpan ClusterStopMin = TimeSpan.FromSeconds(10);
 
-    private readonly ControllerClient _controller = quorum.OpenClient("stop check", Patience, Patience, waitsUntilApplied: false);
+    private readonly ControllerClient _controller = quorum.OpenClient(
+        "stop check",
+        DefaultTimeout,
+        DefaultTimeout,
+        waitsUntilApplied: false
+    );
 
     public Task<StopSafety> RunAsync() => RunAsync(announced: null);
 
@@ -71,7 +76,7 @@ public sealed class StopCheck(
         try
         {
             var described = await _controller.DescribeQuorumAsync(announced);
-            if (await quorum.Applied.WaitForAsync(described.HighWatermark, Patience) != WaitOutcome.Reached)
+            if (await quorum.Applied.WaitForAsync(described.HighWatermark, DefaultTimeout) != WaitOutcome.Reached)
                 return new StopSafety(["This node does not have the latest metadata."], []);
             // The leader has its own log, so its time is the present.
             var wallClockMs = described.CurrentVoters.Max(voter => voter.LastCaughtUpTimestamp);

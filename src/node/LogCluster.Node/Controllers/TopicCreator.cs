@@ -32,7 +32,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     internal CreateTopicsRequest.CreatableTopic PlanMissing(string name)
     {
         var (topic, image) = (WithDefaults(name), metadata.Current);
-        var hasAmqp = config.AmqpListeners is [_, ..] || image.FindTopic(InternalTopic.AmqpTopology.Name) is not null;
+        var hasAmqp = config.AmqpListeners is [_, ..] || image.FindTopic(SystemTopic.AmqpTopology.Name) is not null;
         if (!hasAmqp || !name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal))
             return topic;
         // An application of Kafka must not wait for a broker that only a queue needs.
@@ -44,7 +44,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     }
 
     /// <summary>Creates an internal topic in this broker's own name.</summary>
-    internal Task<CreateTopicsResponse> CreateAsync(InternalTopic kind) =>
+    internal Task<CreateTopicsResponse> CreateAsync(SystemTopic kind) =>
         controller.CreateTopicsAsync(Completed(new() { Topics = [WithDefaults(kind.Name)] }));
 
     /// <summary>Creates a topic that this broker needs itself. The metadata shows the result.</summary>
@@ -65,7 +65,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     private CreateTopicsRequest Completed(CreateTopicsRequest request)
     {
         foreach (var topic in request.Topics)
-            InternalTopic
+            SystemTopic
                 .Find(topic.Name, metadata.Current)
                 ?.Complete(topic, config, isOnlyNode ? metadata.Current.Brokers.Count : int.MaxValue);
         return request;

@@ -124,7 +124,7 @@ public sealed class TopicService(
     }
 
     /// <summary>Repeats the controller's check, which a Kafka controller does not make.</summary>
-    private Fault? CheckSystemTopic(string? topic) => InternalTopic.Find(topic, metadata.Current)?.FaultOfDeletion(metadata.Current);
+    private Fault? CheckSystemTopic(string? topic) => SystemTopic.Find(topic, metadata.Current)?.FaultOfDeletion(metadata.Current);
 
     private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)
     {

@@ -12,7 +12,7 @@ namespace LogCluster.Node.Coordination;
 /// <summary>
 /// Connects a coordinator to the metadata and the failure reports of its node. Each kind adds its own events. Thread-safe.
 /// </summary>
-public abstract class CoordinatorContext(InternalTopic topic, NodeId self, NodeReplication replication, NodeRuntime runtime)
+public abstract class CoordinatorContext(SystemTopic topic, NodeId self, NodeReplication replication, NodeRuntime runtime)
     : ICoordinatorContext
 {
     public string TopicName => topic.Name;

@@ -12,7 +12,7 @@ namespace LogCluster.Node.Coordination;
 /// </summary>
 /// <param name="reportMissing">Receives the reason when the topic cannot be created, once for each reason: clients retry.</param>
 public sealed class CoordinatorTopic(
-    InternalTopic kind,
+    SystemTopic kind,
     MetadataCache metadata,
     TopicCreator creator,
     NodeConfig config,

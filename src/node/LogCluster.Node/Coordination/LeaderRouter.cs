@@ -32,7 +32,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         replication.Image.FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
 
     /// <summary>The partition whose leader coordinates a key; null while the topic does not exist.</summary>
-    public TopicPartition? ShardOf(InternalTopic kind, string key) =>
+    public TopicPartition? ShardOf(SystemTopic kind, string key) =>
         replication.Image.FindTopic(kind.Name) is { } topic
             ? new TopicPartition(kind.Name, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
             : null;

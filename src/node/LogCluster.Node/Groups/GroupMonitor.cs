@@ -19,7 +19,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
 
     private readonly Lock _lock = new();
     private readonly Dictionary<string, GroupMemory> _memories = new(StringComparer.Ordinal);
-    private readonly SamplingTurns _turns = new();
+    private readonly SamplingSchedule _turns = new();
     private readonly LagHistory _lags = new();
     private readonly WallClockWatch _wallClock = new(time);
     private readonly AsyncSignal _stop = new(time);
@@ -61,7 +61,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
             .Select(sample => sample with { Partitions = [.. sample.Partitions.Where(partition => isVisible(partition.Id.Topic))] })
             .ToDictionary(
                 sample => sample.Group,
-                sample => GroupJudge.Judge(sample, memories[sample.Group].After(sample)),
+                sample => GroupEvaluator.Judge(sample, memories[sample.Group].After(sample)),
                 StringComparer.Ordinal
             );
     }
@@ -115,7 +115,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
             foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
             {
                 _lags.Add(sample);
-                var condition = GroupJudge.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition;
+                var condition = GroupEvaluator.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition;
                 _turns.OnJudged(sample.Group, condition);
                 verdicts.Add((sample.Group, condition));
             }

@@ -32,7 +32,7 @@ public sealed class GroupReports
     }
 
     /// <summary>Samples the groups for the metrics; null while groups are being loaded.</summary>
-    public async Task<GroupFigures?> FiguresAsync(int groupsMax) =>
+    public async Task<GroupStats?> FiguresAsync(int groupsMax) =>
         await ListAsync() is { ErrorCode: ErrorCode.None, Groups: var listed }
             ? new(
                 listed.CountBy(group => (group.GroupState, group.GroupType)).ToDictionary(),
@@ -42,4 +42,4 @@ public sealed class GroupReports
 }
 
 /// <summary>The number of a node's groups by state and type, and samples of the first ones by name.</summary>
-public sealed record GroupFigures(IReadOnlyDictionary<(string State, string Type), int> States, IReadOnlyList<GroupSample> Samples);
+public sealed record GroupStats(IReadOnlyDictionary<(string State, string Type), int> States, IReadOnlyList<GroupSample> Samples);

@@ -16,13 +16,13 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
 
     private readonly AsyncSignal _syncs = new(runtime.Time);
     private readonly AsyncSignal _bypasses = new(runtime.Time);
-    private readonly AsyncSignal _upkeeps = new(runtime.Time);
+    private readonly AsyncSignal _maintenanceDue = new(runtime.Time);
 
     public void Start()
     {
         directory.Journal.EntryAdded = () => _syncs.Set();
         directory.Journal.Bypass.FlushDue = () => _bypasses.Set();
-        directory.Journal.MaintenanceDue = () => _upkeeps.Set();
+        directory.Journal.MaintenanceDue = () => _maintenanceDue.Set();
         _ = runtime.Loops.RunAsync("journal", () => RunAsync(_syncs, () =>
             {
                 var hasRoom = directory.Journal.TrySync();
@@ -32,7 +32,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
         _ = runtime.Loops.RunAsync("journal bypass", () =>
             RunAsync(_bypasses, () => directory.Journal.Bypass.TryFlush(runtime.Time) ? Timeout.InfiniteTimeSpan : FullInterval)
         );
-        _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_upkeeps, () =>
+        _ = runtime.Loops.RunAsync("journal upkeep", () => RunAsync(_maintenanceDue, () =>
             {
                 directory.MaintainJournal();
                 return Timeout.InfiniteTimeSpan;
@@ -43,7 +43,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
     {
         _syncs.Close();
         _bypasses.Close();
-        _upkeeps.Close();
+        _maintenanceDue.Close();
     }
 
     /// <param name="turn">Returns the time after which the next turn is due without a wake-up.</param>

@@ -35,7 +35,7 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly long _retentionIntervalMs;
     private readonly Checkpoint _recoveryPoints;
     private readonly Checkpoint _highWatermarks;
-    private readonly Dictionary<Partition, PartitionMaintenance> _upkeeps = [];
+    private readonly Dictionary<Partition, PartitionMaintenance> _byPartition = [];
 
     /// <summary>
     /// The partitions, by their next deadline. Each partition is here at most once: a deadline of next week must not stay behind when an
@@ -146,27 +146,27 @@ public sealed partial class LogMaintenance : IDisposable
     private void Schedule(Partition partition, long monotonicMs)
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
-        if (!_upkeeps.TryGetValue(partition, out var upkeep))
-            _upkeeps[partition] = upkeep = new PartitionMaintenance(partition, _retentionRounds, monotonicMs);
-        _queue.Remove(upkeep);
-        Enqueue(upkeep, monotonicMs);
+        if (!_byPartition.TryGetValue(partition, out var maintenance))
+            _byPartition[partition] = maintenance = new PartitionMaintenance(partition, _retentionRounds, monotonicMs);
+        _queue.Remove(maintenance);
+        Enqueue(maintenance, monotonicMs);
     }
 
     /// <summary>Records and producers age by the wall clock, so after a step their deadlines are wrong.</summary>
     private void RescheduleAll(long monotonicMs)
     {
-        foreach (var upkeep in _queue.ToList())
+        foreach (var maintenance in _queue.ToList())
         {
-            upkeep.OnWallClockStepped();
-            Schedule(upkeep.Partition, monotonicMs);
+            maintenance.OnWallClockStepped();
+            Schedule(maintenance.Partition, monotonicMs);
         }
     }
 
-    private void Enqueue(PartitionMaintenance upkeep, long dueMs)
+    private void Enqueue(PartitionMaintenance maintenance, long dueMs)
     {
-        upkeep.Place = (dueMs, _order++);
+        maintenance.Place = (dueMs, _order++);
         if (dueMs != MaintenanceDeadlines.Never)
-            _queue.Add(upkeep);
+            _queue.Add(maintenance);
     }
 
     /// <summary>Does the upkeep that is due. False when more partitions are due than one turn handles.</summary>
@@ -175,29 +175,29 @@ public sealed partial class LogMaintenance : IDisposable
         var monotonicMs = MonotonicMs;
         for (var done = 0; done < PartitionsPerTurnMax; done++)
         {
-            if (_stop.IsCancellationRequested || _queue.Min is not { } upkeep || upkeep.Place.DueMs > monotonicMs)
+            if (_stop.IsCancellationRequested || _queue.Min is not { } maintenance || maintenance.Place.DueMs > monotonicMs)
                 return true;
-            _queue.Remove(upkeep);
-            Maintain(upkeep, monotonicMs);
+            _queue.Remove(maintenance);
+            Maintain(maintenance, monotonicMs);
         }
 
         return false;
     }
 
-    private void Maintain(PartitionMaintenance upkeep, long monotonicMs)
+    private void Maintain(PartitionMaintenance maintenance, long monotonicMs)
     {
-        if (upkeep.Partition.IsClosed || upkeep.Partition.IsOffline)
+        if (maintenance.Partition.IsClosed || maintenance.Partition.IsOffline)
         {
-            _upkeeps.Remove(upkeep.Partition);
+            _byPartition.Remove(maintenance.Partition);
             return;
         }
 
         var dueMs = monotonicMs + (long)FailureInterval.TotalMilliseconds;
-        Try(upkeep.Partition.TopicPartition.ToString(), () =>
-            _recoveryPoints.IsUrgent |= upkeep.Run(monotonicMs, _time.WallClockMs(), out dueMs)
+        Try(maintenance.Partition.TopicPartition.ToString(), () =>
+            _recoveryPoints.IsUrgent |= maintenance.Run(monotonicMs, _time.WallClockMs(), out dueMs)
         );
-        _removals.Report(upkeep.Partition);
-        Enqueue(upkeep, dueMs);
+        _removals.Report(maintenance.Partition);
+        Enqueue(maintenance, dueMs);
     }
 
     /// <summary>

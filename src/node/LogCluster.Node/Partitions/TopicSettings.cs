@@ -32,9 +32,9 @@ public static class TopicSettings
         var isTiered = topic.RemoteStorageEnable && exchange is null && BucketSettings.IsServed(node);
         var compacts = exchange is null && !isTiered && topic.HasPolicy("compact");
 
-        var system = InternalTopic.Find(named.Name, image, node);
+        var system = SystemTopic.Find(named.Name, image, node);
         // Kafka may have created the topic with compaction, but our records in it have no keys.
-        var listsSegments = system == InternalTopic.RemoteLogMetadata;
+        var listsSegments = system == SystemTopic.RemoteLogMetadata;
         var isRestored = topic.RestoreSource is { Length: > 0 };
         var log = new LogConfig
         {

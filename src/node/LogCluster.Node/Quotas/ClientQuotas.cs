@@ -132,7 +132,7 @@ public sealed class ClientQuotas : IConnectionRates
     }
 
     /// <summary>True while the client is above its quota for reading, through whichever connection.</summary>
-    public bool HasFetchDebt(in Client client) => FetchQuotaOf(client) is { } quota && Charge(quota, client.Entity, amount: 0) >= 1;
+    public bool IsOverFetchQuota(in Client client) => FetchQuotaOf(client) is { } quota && Charge(quota, client.Entity, amount: 0) >= 1;
 
     private Quota? FetchQuotaOf(in Client client) =>
         Image.IsEmpty || client.IsPaid || IsNode(client) ? null : Image.For(client.Entity, QuotaKeys.Consume);

@@ -60,13 +60,13 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
         for (var isFirst = true; ; isFirst = false)
         {
             // Before each read, or many connections that wait would all get the next batch.
-            var isInDebt = node.Quotas.HasFetchDebt(client);
-            var round = reader.Read(targets.CollectDue(), isFirst, withRecords: !isInDebt);
+            var isOverQuota = node.Quotas.IsOverFetchQuota(client);
+            var round = reader.Read(targets.CollectDue(), isFirst, withRecords: !isOverQuota);
             try
             {
                 var waitTime = round.IsLoading && wait.Time < freeWait ? RemoteWait(wait.Time, freeWait) : wait.Time;
                 var left = waitTime - node.Time.GetElapsedTime(started);
-                var isEnough = round.AvailableBytes >= bytesMin || round.IsUrgent || isInDebt || targets.Count == 0;
+                var isEnough = round.AvailableBytes >= bytesMin || round.IsUrgent || isOverQuota || targets.Count == 0;
                 if (!isEnough && wait.Time == TimeSpan.Zero && options.WaitMsMax > 0)
                     client.Connection.Mute.Extend(TimeSpan.FromMilliseconds(Math.Min(options.WaitMsMax, PauseMsMax)));
                 if (isEnough || left <= TimeSpan.Zero || targets.IsInterrupted)

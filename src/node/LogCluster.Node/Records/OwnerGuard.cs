@@ -13,8 +13,8 @@ public sealed class OwnerGuard(RecordContext node)
     public bool HasAuthorizer => node.Authorizer.Policy is not null;
 
     /// <summary>Says which right the owner has lost, as a clause, and audits that; null if the work may go on.</summary>
-    public string? FindDenial(Sender? owner, params IEnumerable<TopicRight> rights) =>
-        owner is null ? null : node.Authorizer.AccessOf(owner.Value).FindDenial(rights, isAudited: true);
+    public string? FindDenial(Sender? owner, params IEnumerable<TopicPermission> permissions) =>
+        owner is null ? null : node.Authorizer.AccessOf(owner.Value).FindDenial(permissions, isAudited: true);
 
     /// <summary>The most bytes to write or read at a time, so that a quota gives an even flow.</summary>
     /// <param name="key">One of <see cref="QuotaKeys"/>.</param>

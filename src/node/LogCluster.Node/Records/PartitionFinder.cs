@@ -19,7 +19,7 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
         topic.IsById ? partitions.Find(topic.Id, index) : partitions.Find(topic.Name, index);
 
     /// <summary>Returns the policy of a system topic; null for an ordinary topic.</summary>
-    public InternalTopic? FindSystemTopic(string topic) => InternalTopic.Find(topic, metadata.Current);
+    public SystemTopic? FindSystemTopic(string topic) => SystemTopic.Find(topic, metadata.Current);
 
     /// <summary>Whether an AMQP queue owns the topic.</summary>
     public bool IsOfQueue(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), metadata.Current) is not null;

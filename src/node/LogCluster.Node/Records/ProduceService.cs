@@ -191,7 +191,7 @@ public sealed class ProduceService(
         if (partition is null)
             return ProduceResult.Refused(node.Partitions.WhyMissing(batch.Topic, batch.Partition));
         var topic = partition.TopicPartition.Topic;
-        if (InternalTopic.IsInternalName(topic))
+        if (SystemTopic.IsInternalName(topic))
             return ProduceResult.Refused(ErrorCode.InvalidTopicException, $"Cannot append to internal topic {topic}");
         if (batch.Records.IsNull)
             return ProduceResult.Refused(ErrorCode.InvalidRecord, "The request has no records for this partition.");

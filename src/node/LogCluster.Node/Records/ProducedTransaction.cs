@@ -57,7 +57,7 @@ internal sealed class ProducedTransaction
                 found.Refusal = ProduceResult.Refused(ErrorCode.InvalidProducerIdMapping, "A request has batches of one transaction only.");
             else if (
                 partitions.Find(batch.Topic, batch.Partition) is { } partition
-                && !InternalTopic.IsInternalName(partition.TopicPartition.Topic)
+                && !SystemTopic.IsInternalName(partition.TopicPartition.Topic)
             )
                 found.Add(partition, batch.Records.Memory, header.BaseSequence);
         }

@@ -35,7 +35,7 @@ public sealed class NodeReplication : IDisposable
     private readonly Lock _lock = new();
     private ControllerClient? _controller;
     private volatile InSyncChangeQueue? _changes;
-    private IsrMaintenance? _upkeep;
+    private IsrMaintenance? _maintenance;
     private bool _mayStart;
     private bool _leadsOthers;
 
@@ -148,11 +148,11 @@ public sealed class NodeReplication : IDisposable
 
     private void StartLoops()
     {
-        if (!_mayStart || !_leadsOthers || _changes is not { } changes || _upkeep is not { } upkeep)
+        if (!_mayStart || !_leadsOthers || _changes is not { } changes || _maintenance is not { } maintenance)
             return;
         _mayStart = false;
         _running.Add(_loops.RunAsync("in-sync changes", changes.RunAsync));
-        _running.Add(_loops.RunAsync("in-sync upkeep", upkeep.RunAsync));
+        _running.Add(_loops.RunAsync("in-sync upkeep", maintenance.RunAsync));
     }
 
     /// <summary>Begins to replicate. This broker must be registered: each fetch carries its epoch.</summary>
@@ -163,7 +163,7 @@ public sealed class NodeReplication : IDisposable
         lock (_lock)
         {
             _changes = new InSyncChangeQueue(new ControllerInSyncChanges(_self, _brokers, controller), _time);
-            _upkeep = new IsrMaintenance(partitions, _lagMax, _time);
+            _maintenance = new IsrMaintenance(partitions, _lagMax, _time);
             _mayStart = true;
             StartLoops();
         }
@@ -190,7 +190,7 @@ public sealed class NodeReplication : IDisposable
         _recovery.Stop();
         Moves.Stop();
         await _fetchers.StopAsync();
-        _upkeep?.Stop();
+        _maintenance?.Stop();
         _changes?.Stop();
         // A change of an ISR may be waiting for a controller that never comes back.
         _controller?.Dispose();
@@ -206,7 +206,7 @@ public sealed class NodeReplication : IDisposable
 
     public void Dispose()
     {
-        _upkeep?.Dispose();
+        _maintenance?.Dispose();
         _changes?.Dispose();
     }
 }

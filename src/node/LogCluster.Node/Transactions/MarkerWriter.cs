@@ -17,10 +17,10 @@ public sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator gro
     /// <summary>Completes when the marker is committed in the partition, or with an error. Appends before its first wait.</summary>
     public async Task<ErrorCode> WriteAsync(TransactionMarker marker, TopicPartition target)
     {
-        if (target.Topic == InternalTopic.Offsets.Name)
+        if (target.Topic == SystemTopic.Offsets.Name)
             return await EndGroupOffsetsAsync(marker, target.Partition);
         // Only its state machine appends to that topic, and no transaction has a part there.
-        if (target.Topic == InternalTopic.Transactions.Name || partitions.Find(target.Topic, target.Partition) is not { } partition)
+        if (target.Topic == SystemTopic.Transactions.Name || partitions.Find(target.Topic, target.Partition) is not { } partition)
             return ErrorCode.UnknownTopicOrPartition;
         var appended = partition.Producing.Append(marker);
         return appended.Error == ErrorCode.None

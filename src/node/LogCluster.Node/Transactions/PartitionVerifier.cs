@@ -39,7 +39,7 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
     {
         var startedAt = time.GetTimestamp();
         var results = All(partitions, ErrorCode.CoordinatorNotAvailable);
-        if (router.ShardOf(InternalTopic.Transactions, producer.TransactionalId) is not { } shard)
+        if (router.ShardOf(SystemTopic.Transactions, producer.TransactionalId) is not { } shard)
             return results;
         await router.RetryAsync(FirstPause, PauseMax, async () =>
         {

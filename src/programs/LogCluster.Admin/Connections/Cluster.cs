@@ -14,21 +14,21 @@ namespace LogCluster.Admin.Connections;
 public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null) : IDisposable
 {
     /// <summary>How long one broker of the bootstrap list may hold up the next.</summary>
-    private static readonly TimeSpan BootstrapPatience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan BootstrapTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>A broker that takes longer to accept a connection is reported as silent.</summary>
-    private static readonly TimeSpan ProbePatience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>
     /// Controllers elect a leader within a second or two; a majority that is gone does not come back while a caller waits.
     /// </summary>
-    private static readonly TimeSpan QuorumPatience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan QuorumTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>How long no controller is expected after a request in vain. Several checks of one caller would each wait for it.</summary>
     private static readonly TimeSpan QuorumMemory = TimeSpan.FromSeconds(3);
 
     /// <summary>A change may wait longer, so that it survives an election on a busy machine.</summary>
-    private static readonly TimeSpan ChangePatience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<(string Address, NodeId? Broker), Task<BrokerConnection>> _connections = [];
     private readonly GapCollector _gaps = new();
@@ -91,9 +91,9 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <see cref="OtherClusterException"/> if it belongs to another cluster.
     /// </summary>
     /// <param name="broker">The one to which a gateway at this address must lead; null for any.</param>
-    public async Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan patience, NodeId? broker = null)
+    public async Task<BrokerConnection> OpenAsync(PeerAddress address, TimeSpan timeout, NodeId? broker = null)
     {
-        var connection = await BrokerConnection.OpenAsync(access, address, patience, broker);
+        var connection = await BrokerConnection.OpenAsync(access, address, timeout, broker);
         try
         {
             var id = await connection.ReadClusterIdAsync();
@@ -131,7 +131,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
             {
                 return _any =
                     _candidates.Count > 1
-                        ? await ConnectAsync(address, broker: null).WaitAsync(BootstrapPatience, Time)
+                        ? await ConnectAsync(address, broker: null).WaitAsync(BootstrapTimeout, Time)
                         : await ConnectAsync(address, broker: null);
             }
             catch (IOException fault)
@@ -229,7 +229,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// <summary>Waits up to ten seconds for an active controller; returns false if none is elected.</summary>
     public async Task<bool> WaitForControllerAsync()
     {
-        var delay = new RetryDelay(Time, Timeout < ChangePatience ? Timeout : ChangePatience);
+        var delay = new RetryDelay(Time, Timeout < ChangeTimeout ? Timeout : ChangeTimeout);
         using var notice = Waits.Begin(() => Gaps.HasNoController ? "a majority of the controllers" : null);
         while (!await HasControllerAsync())
         {
@@ -300,11 +300,11 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     /// </summary>
     private async Task<QuorumInfo> RequestQuorumAsync(PeerAddress broker)
     {
-        var patience = Timeout < QuorumPatience ? Timeout : QuorumPatience;
+        var timeout = Timeout < QuorumTimeout ? Timeout : QuorumTimeout;
         // A late response would hold up the next requests, so this one has its own connection.
-        using var own = await OpenAsync(broker, patience);
+        using var own = await OpenAsync(broker, timeout);
         using var response = await own.SendAsync(QuorumInfo.Request, timeout: System.Threading.Timeout.InfiniteTimeSpan)
-            .WaitAsync(patience, Time);
+            .WaitAsync(timeout, Time);
         return QuorumInfo.From(response.Body);
     }
 
@@ -342,7 +342,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         try
         {
             await access.ResolveAsync(address);
-            await ConnectAsync(address, broker).WaitAsync(Timeout < ProbePatience ? Timeout : ProbePatience, Time);
+            await ConnectAsync(address, broker).WaitAsync(Timeout < ProbeTimeout ? Timeout : ProbeTimeout, Time);
             return null;
         }
         catch (Exception e) when (e is IOException or TimeoutException)

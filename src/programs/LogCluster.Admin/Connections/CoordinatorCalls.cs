@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Connections;
 public sealed class CoordinatorCalls(Cluster cluster)
 {
     /// <summary>While there is no response, the client looks this often whether the coordinator can store anything.</summary>
-    private static readonly TimeSpan StoragePatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan StorageTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>The first version that looks up several keys at once.</summary>
     private const short BatchedVersion = 4;
@@ -91,7 +91,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
                 return (error, default);
             var response = call(await cluster.ConnectAsync(node));
             // What changes its state is committed by all in-sync replicas, and only a controller can remove a missing one from the ISR.
-            while (await Task.WhenAny(response, Task.Delay(StoragePatience, cluster.Time)) != response)
+            while (await Task.WhenAny(response, Task.Delay(StorageTimeout, cluster.Time)) != response)
             {
                 if (!await cluster.HasControllerAsync() && await FindLostAsync(kind, name) is { } lost)
                     throw NoCoordinator(kind, name, lost, hasController: false);
@@ -190,7 +190,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
         try
         {
             var response = call(await cluster.ConnectAsync(node));
-            while (await Task.WhenAny(response, Task.Delay(StoragePatience, cluster.Time)) != response)
+            while (await Task.WhenAny(response, Task.Delay(StorageTimeout, cluster.Time)) != response)
             {
                 if (!await cluster.HasControllerAsync())
                     return [];

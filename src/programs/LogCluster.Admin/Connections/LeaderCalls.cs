@@ -22,15 +22,15 @@ public sealed class LeaderCalls(Cluster cluster)
         throw new AdminException($"{left[0].Partition}: {left[0].Error.Describe()}.");
     }
 
-    /// <summary>Calls the leaders of partitions, and returns those where that did not succeed within <paramref name="patience"/>.</summary>
+    /// <summary>Calls the leaders of partitions, and returns those where that did not succeed within <paramref name="timeout"/>.</summary>
     public async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> TryForEachAsync(
         IReadOnlyCollection<TopicPartition> partitions,
         Func<BrokerConnection, IReadOnlyList<TopicPartition>, Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>>> call,
-        TimeSpan patience
+        TimeSpan timeout
     )
     {
         var left = partitions;
-        var delay = new RetryDelay(cluster.Time, patience);
+        var delay = new RetryDelay(cluster.Time, timeout);
         var isElectionPossible = false;
         List<(TopicPartition Partition, ErrorCode Error)> awaited = [];
         using var notice = cluster.Waits.Begin(() =>

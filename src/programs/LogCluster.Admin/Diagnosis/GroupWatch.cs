@@ -65,7 +65,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
             var before = _groups.GetValueOrDefault(group.Group)?.WithJoinsOf(sample)
                 ?? new(known?.WindowMs ?? (long)window.TotalMilliseconds);
             var memory = before.After(sample);
-            _groups[group.Group] = new(memory, new(group, known, GroupJudge.Judge(sample, memory)));
+            _groups[group.Group] = new(memory, new(group, known, GroupEvaluator.Judge(sample, memory)));
         }
     }
 

@@ -27,35 +27,35 @@ public static class ProductionChecklist
     ];
 
     /// <summary>Whether a good cluster may have reasons to fail this point.</summary>
-    public static bool IsAdvice(this ChecklistPoint point) =>
-        point is ChecklistPoint.Racks or ChecklistPoint.Backup or ChecklistPoint.AutoCreate or ChecklistPoint.MutualTls;
+    public static bool IsAdvice(this ChecklistItem point) =>
+        point is ChecklistItem.Racks or ChecklistItem.Backup or ChecklistItem.AutoCreate or ChecklistItem.MutualTls;
 
     /// <summary>Names the things that fail a point, or their count if there are too few. Empty if the cluster passes.</summary>
-    public static List<string> FaultsOf(ChecklistPoint point, ClusterFacts cluster)
+    public static List<string> FaultsOf(ChecklistItem point, ClusterFacts cluster)
     {
         var faults = point switch
         {
-            ChecklistPoint.Health => cluster.UnhealthyAreas,
-            ChecklistPoint.Controllers => cluster.VoterCount < CopiesMin ? [$"{cluster.VoterCount}"] : [],
-            ChecklistPoint.Brokers => cluster.Brokers.Count < CopiesMin ? [$"{cluster.Brokers.Count}"] : [],
-            ChecklistPoint.Addresses => Brokers(broker => IsLoopback(broker.Info.Address.Host)),
-            ChecklistPoint.Racks => NeedsRacks(cluster) ? Brokers(broker => !broker.HasRack) : [],
-            ChecklistPoint.Defaults => cluster.Brokers.SelectMany(LowDefaultsOf),
-            ChecklistPoint.Replicas => Topics(topic => topic.ReplicaCount < CopiesMin),
-            ChecklistPoint.MinIsr => Topics(topic => topic.MinInSync < InSyncMin || topic.MinInSync >= topic.ReplicaCount),
-            ChecklistPoint.Elections => Topics(topic => topic.AllowsUncleanElection)
+            ChecklistItem.Health => cluster.UnhealthyAreas,
+            ChecklistItem.Controllers => cluster.VoterCount < CopiesMin ? [$"{cluster.VoterCount}"] : [],
+            ChecklistItem.Brokers => cluster.Brokers.Count < CopiesMin ? [$"{cluster.Brokers.Count}"] : [],
+            ChecklistItem.Addresses => Brokers(broker => IsLoopback(broker.Info.Address.Host)),
+            ChecklistItem.Racks => NeedsRacks(cluster) ? Brokers(broker => !broker.HasRack) : [],
+            ChecklistItem.Defaults => cluster.Brokers.SelectMany(LowDefaultsOf),
+            ChecklistItem.Replicas => Topics(topic => topic.ReplicaCount < CopiesMin),
+            ChecklistItem.MinIsr => Topics(topic => topic.MinInSync < InSyncMin || topic.MinInSync >= topic.ReplicaCount),
+            ChecklistItem.Elections => Topics(topic => topic.AllowsUncleanElection)
                 .Concat(Brokers(broker => broker.IsOn(ClusterFacts.UncleanKey))),
-            ChecklistPoint.AutoCreate => Brokers(broker => broker.IsOn("auto.create.topics.enable") && !broker.RequiresAcls),
-            ChecklistPoint.Directories => Disks(disk =>
+            ChecklistItem.AutoCreate => Brokers(broker => broker.IsOn("auto.create.topics.enable") && !broker.RequiresAcls),
+            ChecklistItem.Directories => Disks(disk =>
                 TemporaryFolders.Any(folder => $"{disk.Path}/".StartsWith(folder, StringComparison.Ordinal))
             ),
-            ChecklistPoint.Disks => Disks(disk => disk.UsedPercent > DiskPercentMax),
-            ChecklistPoint.Tls => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL")),
-            ChecklistPoint.Logins => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL" or "SASL_PLAINTEXT")),
-            ChecklistPoint.MutualTls => Listeners((broker, name) => broker.ProtocolOf(name) == "SSL" && !broker.RequiresCertificate(name)),
-            ChecklistPoint.Acls => Brokers(broker => !broker.RequiresAcls),
-            ChecklistPoint.Metrics => Brokers(broker => !broker.HasMetrics),
-            ChecklistPoint.Backup => cluster.Backup switch
+            ChecklistItem.Disks => Disks(disk => disk.UsedPercent > DiskPercentMax),
+            ChecklistItem.Tls => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL")),
+            ChecklistItem.Logins => Listeners((broker, name) => broker.ProtocolOf(name) is not ("SSL" or "SASL_SSL" or "SASL_PLAINTEXT")),
+            ChecklistItem.MutualTls => Listeners((broker, name) => broker.ProtocolOf(name) == "SSL" && !broker.RequiresCertificate(name)),
+            ChecklistItem.Acls => Brokers(broker => !broker.RequiresAcls),
+            ChecklistItem.Metrics => Brokers(broker => !broker.HasMetrics),
+            ChecklistItem.Backup => cluster.Backup switch
             {
                 null or { Address: "" } => ["missing"],
                 { IsLate: true } => ["late"],
@@ -89,7 +89,7 @@ public static class ProductionChecklist
 }
 
 /// <summary>The points of docs/production-checklist.md, in its order.</summary>
-public enum ChecklistPoint
+public enum ChecklistItem
 {
     Health,
     Controllers,

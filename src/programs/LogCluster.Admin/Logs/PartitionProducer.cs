@@ -16,7 +16,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
     private const short VersionMax = 12;
 
     /// <summary>While there is no acknowledgement, the client looks this often whether there can be one.</summary>
-    private static readonly TimeSpan AcknowledgementPatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan AcknowledgementTimeout = TimeSpan.FromSeconds(2);
 
     private readonly RecordBatchBuilder _filling = new()
     {
@@ -117,7 +117,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
             }
 
             var sending = leader.SendAsync(Request(batch), VersionMax);
-            while (settings.Acks != 1 && await Task.WhenAny(sending, Task.Delay(AcknowledgementPatience, cluster.Time)) != sending)
+            while (settings.Acks != 1 && await Task.WhenAny(sending, Task.Delay(AcknowledgementTimeout, cluster.Time)) != sending)
             {
                 if (await LacksReplicaForGoodAsync())
                     return ErrorCode.RequestTimedOut;

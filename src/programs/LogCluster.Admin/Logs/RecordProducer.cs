@@ -123,7 +123,7 @@ public sealed record ProducerSettings
 internal sealed record ProducerIdentity(long Id, short Epoch)
 {
     /// <summary>After this time without a response, the client looks whether there is a controller that could assign the id.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(1);
 
     public static async Task<ProducerIdentity> RequestAsync(Cluster cluster)
     {
@@ -140,7 +140,7 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
                     }
                 )
             );
-            if (await Task.WhenAny(request, Task.Delay(Patience, cluster.Time)) != request)
+            if (await Task.WhenAny(request, Task.Delay(DefaultTimeout, cluster.Time)) != request)
                 await RequireControllerAsync(cluster);
             using var response = await request;
             if (response.Body.ErrorCode.IsRetriable() && !delay.IsOver)

@@ -8,8 +8,8 @@ namespace LogCluster.Admin.Moves;
 /// Carries out moves, some at a time. The controller lets the old replicas of a partition go only when all new ones are in sync, so a move
 /// never costs redundancy. It goes on without this client, and the next run finds it. Used by one caller.
 /// </summary>
-/// <param name="patience">How long all moves may take; null for any time.</param>
-public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, TimeSpan? patience, CancellationToken cancellation)
+/// <param name="timeout">How long all moves may take; null for any time.</param>
+public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, TimeSpan? timeout, CancellationToken cancellation)
 {
     /// <summary>The most moves at once: enough to keep all brokers busy, and few enough that each is soon complete.</summary>
     private const int UnderWayMax = 100;
@@ -17,7 +17,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
     /// <summary>A broker that restarts is back within this time.</summary>
-    private static readonly TimeSpan TargetPatience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan TargetTimeout = TimeSpan.FromSeconds(60);
 
     private readonly long _started = admin.Cluster.Time.GetTimestamp();
 
@@ -47,11 +47,11 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
 
                 done = own.Count - waiting.Count - movingCount;
                 onProgress(done, own.Count);
-                if (admin.Cluster.Time.GetElapsedTime(_checkedAt) > TargetPatience)
+                if (admin.Cluster.Time.GetElapsedTime(_checkedAt) > TargetTimeout)
                     await CheckTargetsAsync(underWay.Where(move => own.Contains(move.Partition)));
                 // However short the wait, the first moves begin.
                 _hasBegun |= movingCount + done > 0;
-                var isOverdue = _hasBegun && admin.Cluster.Time.GetElapsedTime(_started) > patience;
+                var isOverdue = _hasBegun && admin.Cluster.Time.GetElapsedTime(_started) > timeout;
                 if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
                 {
                     throw new AdminException(

@@ -15,7 +15,7 @@ public sealed class ControllerProbe(Cluster cluster)
     private const string BootstrapKey = "controller.quorum.bootstrap.servers";
     private const string VotersKey = "controller.quorum.voters";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>
     /// The voters with their addresses, also while they have no leader. Omits those whose address the cluster does not report.
@@ -91,7 +91,7 @@ public sealed class ControllerProbe(Cluster cluster)
     {
         try
         {
-            using var connection = await cluster.OpenAsync(address, Patience);
+            using var connection = await cluster.OpenAsync(address, DefaultTimeout);
             using var response = await connection.SendAsync(
                 new DescribeClusterRequest { EndpointType = BrokerConnection.ControllerEndpoints }
             );

@@ -115,8 +115,8 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
 
     private async Task<Schema> LoadAsync(SchemaTag tag)
     {
-        var effort = new WorkBudget();
-        var schema = await registry.ParseAsync(await registry.ReadAsync(tag), effort);
+        var workBudget = new WorkBudget();
+        var schema = await registry.ParseAsync(await registry.ReadAsync(tag), workBudget);
         // One for keys and one for values always stay.
         if (_keptSteps > KeptStepsMax && _known.Count > 2)
         {
@@ -124,7 +124,7 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
             _keptSteps = 0;
         }
 
-        _keptSteps += effort.StepsSpent;
+        _keptSteps += workBudget.StepsSpent;
         return _known[tag] = schema;
     }
 }

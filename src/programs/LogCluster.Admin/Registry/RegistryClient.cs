@@ -88,7 +88,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         );
 
     /// <summary>Reads all that a schema refers to, and parses it. Also throws <see cref="SchemaException"/>.</summary>
-    public async Task<Schema> ParseAsync(SchemaSource source, WorkBudget effort)
+    public async Task<Schema> ParseAsync(SchemaSource source, WorkBudget workBudget)
     {
         var (targets, open) = (new Dictionary<SchemaReference, SchemaSource>(), new Queue<SchemaReference>(source.References));
         while (targets.Count <= SchemaSource.ImportsMax && open.TryDequeue(out var reference))
@@ -99,7 +99,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
             targets[reference].References.ToList().ForEach(open.Enqueue);
         }
 
-        return source.Parse(targets.GetValueOrDefault, effort, isNew: false);
+        return source.Parse(targets.GetValueOrDefault, workBudget, isNew: false);
     }
 
     internal async Task<string?> OwnLevelAsync(string? subject)

@@ -11,7 +11,7 @@ public sealed class OffsetClient(Cluster cluster)
     public const long MaxTimestamp = -3;
 
     /// <summary>How long a display waits for a partition whose leader is moving.</summary>
-    private static readonly TimeSpan DisplayPatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan DisplayTimeout = TimeSpan.FromSeconds(2);
 
     public Task<SortedDictionary<TopicPartition, ListedOffset>> FindAsync(
         IEnumerable<TopicPartition> partitions,
@@ -51,7 +51,7 @@ public sealed class OffsetClient(Cluster cluster)
         var left = await cluster.Leaders.TryForEachAsync(
             [.. timestamps.Keys.Order()],
             (leader, partitions) => FindAsync(leader, partitions, timestamps, isCommittedOnly, found),
-            DisplayPatience
+            DisplayTimeout
         );
         var unknown = left.Select(entry => entry.Partition).ToHashSet();
         foreach (var place in led.Where(place => unknown.Contains(place.Id)))

@@ -244,7 +244,7 @@ internal sealed class GroupMetrics
 {
     private readonly GroupReports _groups;
     private readonly int _groupsMax;
-    private volatile GroupFigures? _figures;
+    private volatile GroupStats? _figures;
 
     public GroupMetrics(Meter meter, GroupReports groups, int groupsMax)
     {

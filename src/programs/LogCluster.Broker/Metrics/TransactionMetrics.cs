@@ -10,7 +10,7 @@ namespace LogCluster.Broker.Metrics;
 internal sealed class TransactionMetrics
 {
     private readonly TransactionCoordinator _transactions;
-    private volatile TransactionFigures? _figures;
+    private volatile TransactionStats? _figures;
 
     public TransactionMetrics(Meter meter, TransactionCoordinator transactions)
     {

@@ -27,7 +27,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     private MetadataImage? _image;
     private volatile QueueNode? _built;
 
-    public AmqpFailpoints Rules => node.Probe.Amqp;
+    public AmqpFailpoints Failpoints => node.Probe.Amqp;
 
     /// <inheritdoc cref="QueueNode.Outage"/>
     public string? Outage => _built?.Outage;
@@ -79,7 +79,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
         var request = new ManagementRequest(caller, method, call.Target) { ReadBodyAsync = () => Task.FromResult(call.Body) };
         var isServed =
             (method == "GET" || request.Path is ["queues" or "exchanges" or "bindings" or "connections", ..])
-            && (method == "PUT" || node.Replication.Image.FindTopic(InternalTopic.AmqpTopology.Name) is not null);
+            && (method == "PUT" || node.Replication.Image.FindTopic(SystemTopic.AmqpTopology.Name) is not null);
         var response = isServed ? await new AmqpNode(service).ManageAsync(request) : ManagementResponse.Missing;
         return new HttpReply { Status = response.Status, Body = response.Body };
     }
@@ -123,7 +123,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
 
     /// <summary>Without a topology there is no queue, whatever a setting says.</summary>
     private string? QueueIdOf(string groupId) =>
-        node.Replication.Image is var image && image.FindTopic(InternalTopic.AmqpTopology.Name) is not null
+        node.Replication.Image is var image && image.FindTopic(SystemTopic.AmqpTopology.Name) is not null
             ? QueueResources.QueueIdOf(new(ConfigResource.GroupType, groupId), image)
             : null;
 
@@ -136,7 +136,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
 
     private void BuildIfUsed()
     {
-        if (_createContext is not null && _image?.FindTopic(InternalTopic.AmqpTopology.Name) is not null)
+        if (_createContext is not null && _image?.FindTopic(SystemTopic.AmqpTopology.Name) is not null)
             _built ??= Build();
     }
 

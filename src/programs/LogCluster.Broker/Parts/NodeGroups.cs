@@ -21,7 +21,7 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
     private MetadataImage _applied = MetadataImage.Empty;
 
     public NodeGroups(PartEnvironment node)
-        : base(InternalTopic.Offsets, node.Self, node.Replication, node.Runtime)
+        : base(SystemTopic.Offsets, node.Self, node.Replication, node.Runtime)
     {
         (_node, _logger) = (node, node.Runtime.Logging.Of(LogArea.Groups));
         var settings = node.Probe.Groups(GroupSettings.From(node.Config));

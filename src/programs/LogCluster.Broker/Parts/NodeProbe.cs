@@ -46,29 +46,29 @@ internal sealed record NodeProbe
     public Func<IMarkerSender, IMarkerSender> Markers { get; init; } = sender => sender;
 
     /// <summary>Replaces the rules of the host of this node's controller.</summary>
-    public HostFailpoints ControllerHost { get; init; } = HostFailpoints.Right;
+    public HostFailpoints ControllerHost { get; init; } = HostFailpoints.None;
 
     /// <summary>Replaces the log that a group coordinator writes to.</summary>
     public Func<IReplicatedLog, IReplicatedLog> CoordinatorLog { get; init; } = log => log;
 
     /// <summary>Replaces the rules of share partitions.</summary>
-    public QueueFailpoints Queues { get; init; } = QueueFailpoints.Right;
+    public QueueFailpoints Queues { get; init; } = QueueFailpoints.None;
 
     /// <summary>Replaces the rules of exchanges.</summary>
-    public ExchangeFailpoints Exchanges { get; init; } = ExchangeFailpoints.Right;
+    public ExchangeFailpoints Exchanges { get; init; } = ExchangeFailpoints.None;
 
     /// <summary>Injects bugs into the gateway.</summary>
-    public GatewayFailpoints Gateway { get; init; } = GatewayFailpoints.Right;
+    public GatewayFailpoints Gateway { get; init; } = GatewayFailpoints.None;
 
     /// <summary>Replaces the rules of AMQP.</summary>
-    public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.Right;
+    public AmqpFailpoints Amqp { get; init; } = AmqpFailpoints.None;
 
     /// <summary>Injects bugs into the schema registry.</summary>
-    public RegistryFailpoints Registry { get; init; } = RegistryFailpoints.Right;
+    public RegistryFailpoints Registry { get; init; } = RegistryFailpoints.None;
 
     /// <summary>Replaces the rules of tiered storage.</summary>
-    public TieringFailpoints Tiering { get; init; } = TieringFailpoints.Right;
+    public TieringFailpoints Tiering { get; init; } = TieringFailpoints.None;
 
     /// <summary>Replaces the rules of backups.</summary>
-    public BackupFailpoints Backup { get; init; } = BackupFailpoints.Right;
+    public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
 }

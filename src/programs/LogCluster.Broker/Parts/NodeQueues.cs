@@ -31,7 +31,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
     private readonly QueueStarter _starter;
 
     public NodeQueues(PartEnvironment node, GroupCoordinator groups, ProducerIdPool producerIds, IQueueDeclarations declarations)
-        : base(InternalTopic.ShareState, node.Self, node.Replication, node.Runtime)
+        : base(SystemTopic.ShareState, node.Self, node.Replication, node.Runtime)
     {
         var runtime = node.Runtime;
         (_node, _logger) = (node, runtime.Logging.Of(LogArea.Groups));

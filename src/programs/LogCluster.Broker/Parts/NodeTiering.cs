@@ -9,10 +9,10 @@ using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Storage.Objects;
+using LogCluster.Tiering.Maintenance;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;
-using LogCluster.Tiering.Upkeep;
 
 namespace LogCluster.Broker.Parts;
 
@@ -69,7 +69,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
         lock (_lock)
             creation = _creation = _creation.IsCompleted ? topics.TryCreateAsync(PlanTopic(isOnlyNode), owner: null) : _creation;
         await creation;
-        return _node.Replication.Image.FindTopic(InternalTopic.RemoteLogMetadata.Name);
+        return _node.Replication.Image.FindTopic(SystemTopic.RemoteLogMetadata.Name);
     }
 
     private CreateTopicsRequest.CreatableTopic PlanTopic(bool isOnlyNode)
@@ -81,13 +81,13 @@ internal sealed class NodeTiering : INodePart, IDisposable
         var inSync = Math.Min(settings.MetadataMinInSync, Math.Max(1, replicas - 1));
         (string Key, string Value)[] configs =
         [
-            .. InternalTopic.RemoteLogMetadata.RequiredSettings,
+            .. SystemTopic.RemoteLogMetadata.RequiredSettings,
             ("min.insync.replicas", $"{inSync}"),
             ("unclean.leader.election.enable", "false"),
         ];
         return new()
         {
-            Name = InternalTopic.RemoteLogMetadata.Name,
+            Name = SystemTopic.RemoteLogMetadata.Name,
             NumPartitions = settings.MetadataPartitionCount,
             ReplicationFactor = (short)replicas,
             Configs =

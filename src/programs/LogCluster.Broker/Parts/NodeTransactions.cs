@@ -27,7 +27,7 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
     private readonly CoordinatorLeadership _leadership;
 
     public NodeTransactions(PartEnvironment node, GroupCoordinator groups)
-        : base(InternalTopic.Transactions, node.Self, node.Replication, node.Runtime)
+        : base(SystemTopic.Transactions, node.Self, node.Replication, node.Runtime)
     {
         var runtime = node.Runtime;
         (_node, _logger) = (node, runtime.Logging.Of(LogArea.Transactions));

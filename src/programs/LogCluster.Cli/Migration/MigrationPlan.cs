@@ -65,7 +65,12 @@ internal sealed class MigrationPlan
     private static string SingularOf(string section) => section == "policies" ? "policy" : section.TrimEnd('s');
 
     /// <param name="hosts">Empty for all virtual hosts.</param>
-    public static async Task<MigrationPlan> ReadAsync(AmqpSide source, AmqpSide target, string[] hosts, CancellationToken cancellation)
+    public static async Task<MigrationPlan> ReadAsync(
+        MigrationEndpoint source,
+        MigrationEndpoint target,
+        string[] hosts,
+        CancellationToken cancellation
+    )
     {
         const string Id = "global-parameters/internal_cluster_id";
         if (JsonNode.DeepEquals(await source.GetAsync(Id, cancellation), await target.GetAsync(Id, cancellation)))
@@ -95,7 +100,12 @@ internal sealed class MigrationPlan
     }
 
     /// <summary>Throws <see cref="AdminException"/> if an end would refuse the move of these queues' messages. Changes nothing.</summary>
-    public async Task CheckMoveAsync(AmqpSide source, AmqpSide target, List<SourceQueue> queues, CancellationToken cancellation)
+    public async Task CheckMoveAsync(
+        MigrationEndpoint source,
+        MigrationEndpoint target,
+        List<SourceQueue> queues,
+        CancellationToken cancellation
+    )
     {
         if (queues is [])
             return;
@@ -218,7 +228,7 @@ internal sealed class MigrationPlan
     /// An import replaces passwords, and revokes nothing. Only the operator knows whether an earlier run has copied what the source lacks
     /// now, or whether it is the target's own.
     /// </summary>
-    private async Task CompareUsersAsync(JsonNode export, AmqpSide target, bool hasAllHosts, CancellationToken cancellation)
+    private async Task CompareUsersAsync(JsonNode export, MigrationEndpoint target, bool hasAllHosts, CancellationToken cancellation)
     {
         List<JsonNode> users,
             permissions;
@@ -243,10 +253,10 @@ internal sealed class MigrationPlan
 
         var hosts = _sections["vhosts"].Select(HostOf).ToHashSet(StringComparer.Ordinal);
         var replaced = _sections["permissions"].Select(permission => KeyOf(permission, "user")).ToHashSet();
-        var granted = Items(export["permissions"]).Select(RightsOf).ToHashSet();
+        var granted = Items(export["permissions"]).Select(PermissionsOf).ToHashSet();
         foreach (var kept in permissions.Where(one => hosts.Contains(HostOf(one)) && !replaced.Contains(KeyOf(one, "user"))))
         {
-            if (!granted.Contains(RightsOf(kept)))
+            if (!granted.Contains(PermissionsOf(kept)))
                 Note(
                     kept,
                     "permissions",
@@ -258,7 +268,7 @@ internal sealed class MigrationPlan
 
         static string HashOf(JsonNode user) => $"{user["password_hash"]}";
 
-        static ((string, string), string, string, string) RightsOf(JsonNode permission) =>
+        static ((string, string), string, string, string) PermissionsOf(JsonNode permission) =>
             (KeyOf(permission, "user"), $"{permission["configure"]}", $"{permission["write"]}", $"{permission["read"]}");
     }
 

@@ -164,7 +164,7 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
 internal sealed record CheckedSegment(DataFile File, long SizeBytes)
 {
     /// <summary>The batches of the segment, in ascending order of position and offset.</summary>
-    public List<BatchPlace> Batches { get; } = [];
+    public List<BatchLocation> Batches { get; } = [];
 
     /// <summary>Producer and offset of each abort marker, and whether the log has records of its transaction.</summary>
     public Dictionary<(long ProducerId, long MarkerOffset), bool> Aborts { get; } = [];
@@ -176,8 +176,8 @@ internal sealed record CheckedSegment(DataFile File, long SizeBytes)
 }
 
 /// <summary>The parts of a batch that the indexes refer to.</summary>
-internal readonly record struct BatchPlace(int Position, long BaseOffset, long LastOffset, long MaxTimestampMs)
+internal readonly record struct BatchLocation(int Position, long BaseOffset, long LastOffset, long MaxTimestampMs)
 {
-    public static BatchPlace Of(int position, in RecordBatchHeader header) =>
+    public static BatchLocation Of(int position, in RecordBatchHeader header) =>
         new(position, header.BaseOffset, header.LastOffset, header.MaxTimestampMs);
 }

@@ -143,7 +143,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
         {
             report.Add(path, "the checksum of the batch is wrong", reader.Position, header.BaseOffset);
             // Its length led to the next batch, so its position is valid.
-            segment.Batches.Add(BatchPlace.Of(reader.Position, header));
+            segment.Batches.Add(BatchLocation.Of(reader.Position, header));
             _nextOffset = Math.Max(_nextOffset, Math.Min(header.NextOffset, nextBase));
             return;
         }
@@ -176,7 +176,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
         _producers.Add(header);
         _nextOffset = Math.Max(_nextOffset, header.NextOffset);
         LastEpoch = header.LeaderEpoch.Value;
-        segment.Batches.Add(BatchPlace.Of(reader.Position, header));
+        segment.Batches.Add(BatchLocation.Of(reader.Position, header));
     }
 
     private void CheckRecords(CheckedSegment segment, BatchReader reader)

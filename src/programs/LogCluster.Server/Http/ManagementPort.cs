@@ -164,10 +164,10 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
                 turns.Add(await _largeBodies.AcquireAsync());
             }
 
-            using var patience = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-            patience.CancelAfter(BodyTimeMax);
+            using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            timeout.CancelAfter(BodyTimeMax);
             using var body = new MemoryStream();
-            await reader.CopyToAsync(body, patience.Token);
+            await reader.CopyToAsync(body, timeout.Token);
             return body.GetBuffer().AsMemory(0, (int)body.Length);
         }
     }

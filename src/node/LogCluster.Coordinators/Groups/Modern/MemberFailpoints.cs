@@ -7,7 +7,7 @@ namespace LogCluster.Coordinators.Groups.Modern;
 internal class MemberFailpoints
 #pragma warning restore CA1852
 {
-    public static readonly MemberFailpoints Right = new();
+    public static readonly MemberFailpoints None = new();
 
     /// <summary>A partition has one owner at a time.</summary>
     public virtual bool MayAssign(bool hasOtherOwner) => !hasOtherOwner;

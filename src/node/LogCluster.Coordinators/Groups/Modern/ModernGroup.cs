@@ -187,7 +187,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     /// <summary>An older epoch is good for partitions that the member has owned since then (KIP-1251).</summary>
     public override ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings)
     {
-        if ((commit.Epoch < 0 && settings.Rules.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))
+        if ((commit.Epoch < 0 && settings.Failpoints.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))
             return ErrorCode.None;
         if (Find(commit.MemberId) is not { } member)
             return settings.MemberFailpoints.CommitOfStranger;

@@ -32,7 +32,7 @@ internal static class Reconciliation
         /// <summary>Changes nothing. Returns the same object if the member cannot move now.</summary>
         public TMember NextStep(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
         {
-            var rules = decision.Settings.MemberFailpoints;
+            var failpoints = decision.Settings.MemberFailpoints;
             if (!HasRevoked(member.Revoking))
                 return member;
             // The target stays as it is, so each member gets its partitions back after the hold.
@@ -50,7 +50,7 @@ internal static class Reconciliation
             }
 
             var missing = target.Where(item => !kept.ContainsKey(item)).ToList();
-            var free = missing.FindAll(item => rules.MayAssign(group.HasOtherOwner(member, item)));
+            var free = missing.FindAll(item => failpoints.MayAssign(group.HasOtherOwner(member, item)));
             var state = free.Count == missing.Count ? MemberState.Stable : MemberState.Unreleased;
             if (state == member.State && member.Epoch == group.AssignmentEpoch && free.Count == 0 && lost.IsEmpty)
                 return member;
@@ -64,7 +64,8 @@ internal static class Reconciliation
                 Revoking = member.Revoking.Clear(),
             };
 
-            bool HasRevoked(ImmutableSortedDictionary<T, int> items) => items.IsEmpty || rules.HasRevoked(reported?.Any(items.ContainsKey));
+            bool HasRevoked(ImmutableSortedDictionary<T, int> items) =>
+                items.IsEmpty || failpoints.HasRevoked(reported?.Any(items.ContainsKey));
         }
 
         /// <summary>Checks a heartbeat that is no join; null if a known member may send it.</summary>

@@ -59,7 +59,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
             yield return $"A topology may have {SubtopologiesMax} subtopologies. Split the application, or use group.protocol=classic.";
         foreach (var topic in Topics.Concat(Value.Subtopologies.SelectMany(part => part.RepartitionSinkTopics)))
         {
-            if (InternalTopic.IsInternalName(topic) || TopicNames.FaultOf(topic) is not null)
+            if (SystemTopic.IsInternalName(topic) || TopicNames.FaultOf(topic) is not null)
                 yield return $"A topology cannot use a topic with the name {Excerpt.Of(topic)}.";
         }
         // Otherwise a small request could ask for a million tasks.

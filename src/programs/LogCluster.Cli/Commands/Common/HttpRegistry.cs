@@ -37,11 +37,11 @@ internal static class HttpRegistry
                     "Basic",
                     Convert.ToBase64String(Encoding.UTF8.GetBytes(Uri.UnescapeDataString(address.UserInfo)))
                 );
-            using var patience = new CancellationTokenSource(timeout);
+            using var deadline = new CancellationTokenSource(timeout);
             try
             {
-                using var response = await Http.SendAsync(request, patience.Token);
-                return new((int)response.StatusCode, await response.Content.ReadAsByteArrayAsync(patience.Token));
+                using var response = await Http.SendAsync(request, deadline.Token);
+                return new((int)response.StatusCode, await response.Content.ReadAsByteArrayAsync(deadline.Token));
             }
             catch (Exception e) when (e is HttpRequestException or OperationCanceledException)
             {

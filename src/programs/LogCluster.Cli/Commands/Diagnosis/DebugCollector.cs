@@ -15,7 +15,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
     /// <summary>The most parts that run at once, so that one which waits for a missing controller does not hold up the others.</summary>
     private const int AtOnceMax = 8;
 
-    private static readonly TimeSpan ControllerPatience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan ControllerTimeout = TimeSpan.FromSeconds(3);
 
     private static readonly (string File, string Command)[] Parts =
     [
@@ -118,7 +118,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         var id = new NodeId(controller.Id);
         try
         {
-            using var connection = await context.Cluster.OpenAsync(controller.Address, ControllerPatience);
+            using var connection = await context.Cluster.OpenAsync(controller.Address, ControllerTimeout);
             var configuration = await ConfigClient.ReadAllAsync(connection, ResourceName.Broker(id));
             bundle.Add($"nodes/{id}/configuration.txt", string.Concat(configuration.Select(entry => $"{entry.Name}={entry.Value}\n")));
             await _pages.AddAsync(id, controller.Address.Host, connection);

@@ -80,7 +80,7 @@ internal static class HealthCommand
 
     private static async Task<IReadOnlyList<HealthCheck>> WaitAsync(
         CommandContext context,
-        TimeSpan patience,
+        TimeSpan timeout,
         Func<Task<IReadOnlyList<HealthCheck>>> run
     )
     {
@@ -88,16 +88,16 @@ internal static class HealthCommand
         while (true)
         {
             var checks = await run();
-            if (checks.All(check => check.IsHealthy) || Stopwatch.GetElapsedTime(started) + WaitInterval > patience)
+            if (checks.All(check => check.IsHealthy) || Stopwatch.GetElapsedTime(started) + WaitInterval > timeout)
                 return checks;
             await Task.Delay(WaitInterval, context.Cancellation);
         }
     }
 
     /// <summary>Announces a stop for a preStop hook: with an authorizer, the kubelet's own request announces nothing.</summary>
-    private static async Task<int> AnnounceStopAsync(CommandContext context, int port, TimeSpan patience)
+    private static async Task<int> AnnounceStopAsync(CommandContext context, int port, TimeSpan timeout)
     {
-        var seconds = (int)Math.Min(patience.TotalSeconds, AnnouncedSecondsMax);
+        var seconds = (int)Math.Min(timeout.TotalSeconds, AnnouncedSecondsMax);
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { Timeout = TimeSpan.FromSeconds(seconds + 30) };
         try
         {

@@ -20,7 +20,7 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
     /// <summary>The header in which each response of a node carries its id.</summary>
     private const string NodeHeader = "LogCluster-Node";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly (string File, string Page)[] Pages =
     [
@@ -51,7 +51,7 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
         using var http = hasTls
             ? cluster.OpenHttps(target)
             : new HttpClient(new SocketsHttpHandler { UseProxy = false, ConnectCallback = OutgoingSockets.ConnectHttpAsync });
-        http.Timeout = Patience;
+        http.Timeout = DefaultTimeout;
         foreach (var (file, page) in Pages)
         {
             try

@@ -58,7 +58,7 @@ internal static class BenchProduceCommand
             var settings = new ProducerSettings { Codec = context.Get(codec), Acks = context.Get(acks) ?? ProducerSettings.AllReplicas };
             using var producer = await RecordProducer.CreateAsync(context.Cluster, target, settings);
             var value = new byte[context.Get(size)];
-            var figures = new BenchFigures();
+            var figures = new BenchStats();
             using (var progress = Progress.Start("records written", context.Get(records)))
             {
                 for (var i = 0L; i < context.Get(records); i++)
@@ -98,7 +98,7 @@ internal static class BenchConsumeCommand
                 fetcher.Ends[partition] = end;
             foreach (var (partition, start) in await context.Admin.Records.ResolveAsync(new OffsetPosition.Earliest(), partitions))
                 fetcher.Positions[partition] = start;
-            var figures = new BenchFigures();
+            var figures = new BenchStats();
             using (var progress = Progress.Start("records read", context.Get(records)))
             {
                 await foreach (var record in fetcher.ReadAsync(context.Cancellation))
@@ -116,7 +116,7 @@ internal static class BenchConsumeCommand
 }
 
 /// <summary>Counts records and bytes per second.</summary>
-internal sealed class BenchFigures
+internal sealed class BenchStats
 {
     private readonly long _started = Stopwatch.GetTimestamp();
 

@@ -107,8 +107,8 @@ internal sealed class MoveOptions
 
 /// <summary>How to carry out a plan.</summary>
 /// <param name="BytesPerSecond">Null for no limit.</param>
-/// <param name="Patience">Null for any time.</param>
-internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan? Patience)
+/// <param name="WaitTimeout">Null for any time.</param>
+internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan? WaitTimeout)
 {
     /// <summary>
     /// Carries out the plan. Then it plans again: topics may have appeared meanwhile. Ends when there is nothing to do, and removes the
@@ -122,7 +122,7 @@ internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan
     )
     {
         var throttle = new MoveThrottle(context.Admin, BytesPerSecond);
-        var execution = new MoveExecution(context.Admin, throttle, Patience, context.Cancellation);
+        var execution = new MoveExecution(context.Admin, throttle, WaitTimeout, context.Cancellation);
         var (layout, underWay) = await LayoutReader.ReadAsync(context.Admin);
         await throttle.ReplaceLimitsAsync(underWay, underWay.Where(isResumed));
         if (throttle.HasLiftedLimits)

@@ -25,16 +25,16 @@ internal static class ClusterCheckCommand
         });
     }
 
-    private static List<ChecklistPoint> PointsWithout(string[] skipped)
+    private static List<ChecklistItem> PointsWithout(string[] skipped)
     {
-        var all = Enum.GetValues<ChecklistPoint>();
+        var all = Enum.GetValues<ChecklistItem>();
         var names = Array.ConvertAll(all, ChecklistText.NameOf);
         return skipped.Except(names, StringComparer.Ordinal).FirstOrDefault() is { } unknown
             ? throw new WrongCommandLineException($"--skip {unknown}: the points are {string.Join(", ", names)}.")
             : [.. all.ExceptBy(skipped, ChecklistText.NameOf, StringComparer.Ordinal)];
     }
 
-    private static int Show(CommandContext context, List<ChecklistPoint> points, ClusterFacts cluster)
+    private static int Show(CommandContext context, List<ChecklistItem> points, ClusterFacts cluster)
     {
         var exitCode = ExitCode.Done;
         var isTable = context.Format == OutputFormat.Table;

@@ -69,7 +69,12 @@ internal static class MigrateRabbitCommand
             ? throw new AdminException($"The source has no queue {unknown} that can move.")
             : plan.Queues.FindAll(queue => names is [] || names.Contains(queue.Name, StringComparer.Ordinal));
 
-    private static async Task MoveAsync(CommandContext context, AmqpSide source, AmqpSide target, List<SourceQueue> queues)
+    private static async Task MoveAsync(
+        CommandContext context,
+        MigrationEndpoint source,
+        MigrationEndpoint target,
+        List<SourceQueue> queues
+    )
     {
         var stop = context.Cancellation;
         var isComplete = true;
@@ -124,7 +129,7 @@ internal static class MigrateRabbitCommand
         public Option<string?> Api { get; } =
             Parameter.WithValue<string?>($"--{name}-api", "URL", $"The management API of the {role}. Default: its port plus 10000.");
 
-        public AmqpSide Open(CommandContext context)
+        public MigrationEndpoint Open(CommandContext context)
         {
             var address = Parse(context.Get(Address), Address, "amqp");
             if (address.PathAndQuery != "/" || address.UserInfo.Split(':').Length > 2)

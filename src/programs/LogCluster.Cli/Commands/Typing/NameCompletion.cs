@@ -14,7 +14,7 @@ namespace LogCluster.Cli.Commands.Typing;
 internal sealed class NameCompletion(CommonOptions common)
 {
     /// <summary>The shell waits this long after the Tab key.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(2);
 
     public void AddTo(Command command)
     {
@@ -57,11 +57,11 @@ internal sealed class NameCompletion(CommonOptions common)
     {
         try
         {
-            using var admin = CommandContext.Connect(ClusterTarget.Of(context.ParseResult, common), Patience);
+            using var admin = CommandContext.Connect(ClusterTarget.Of(context.ParseResult, common), DefaultTimeout);
             return
             [
                 .. find(admin)
-                    .WaitAsync(Patience)
+                    .WaitAsync(DefaultTimeout)
                     .GetAwaiter()
                     .GetResult()
                     .Where(name => name.StartsWith(context.WordToComplete, StringComparison.Ordinal))

@@ -8,12 +8,12 @@ namespace LogCluster.Testing;
 /// The one address of the schema registry of a test cluster. Like a load balancer, it passes each call to a node that is available.
 /// Thread-safe.
 /// </summary>
-internal sealed class RegistryFront : IHttpLogin, IAsyncDisposable
+internal sealed class RegistryProxy : IHttpLogin, IAsyncDisposable
 {
     private readonly TestClusterOptions _options;
     private readonly RegistryServer _server;
 
-    public RegistryFront(TestClusterOptions options, IReadOnlyList<TestNode> nodes)
+    public RegistryProxy(TestClusterOptions options, IReadOnlyList<TestNode> nodes)
     {
         _options = options;
         _server = new(

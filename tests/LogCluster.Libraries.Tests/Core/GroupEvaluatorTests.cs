@@ -6,7 +6,7 @@ namespace LogCluster.Libraries.Tests.Core;
 /// <summary>
 /// Half an hour of one member, with the default window. Positions and ends are functions of the second.
 /// </summary>
-public sealed class GroupJudgeTests
+public sealed class GroupEvaluatorTests
 {
     [Fact]
     public void A_sink_that_commits_once_a_minute_stays_healthy()
@@ -93,7 +93,7 @@ public sealed class GroupJudgeTests
             var partition = new PartitionSample(PartitionLag.Of(new("parked", 0), 0, 0, end), 0, end) { WaitingCount = isQueue ? 0 : null };
             var sample = new GroupSample("parked", 1_000_000_000 + (second * 1000), [], [partition]);
             memory = memory.After(sample);
-            condition = GroupJudge.Judge(sample, memory).Condition;
+            condition = GroupEvaluator.Judge(sample, memory).Condition;
         }
 
         Assert.Equal(expected, condition);
@@ -128,7 +128,7 @@ public sealed class GroupJudgeTests
                 partitions
             );
             memory = (joining?.Invoke(second) is { } client ? memory.After(new ClientJoin(nowMs, client)) : memory).After(sample);
-            if (GroupJudge.Judge(sample, memory).Condition is var now && (course is [] || course[^1] != now))
+            if (GroupEvaluator.Judge(sample, memory).Condition is var now && (course is [] || course[^1] != now))
                 course.Add(now);
         }
 

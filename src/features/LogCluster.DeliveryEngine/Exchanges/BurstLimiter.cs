@@ -6,7 +6,7 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// Keeps the steps of bursts small. A due message is a dozen objects until it has arrived, and each collection meanwhile stops the whole
 /// node to move them. So the exchanges of a node that are behind their schedules divide one number of messages for a turn. Thread-safe.
 /// </summary>
-public sealed class BurstPace
+public sealed class BurstLimiter
 {
     /// <summary>Fewer would not be worth the commit of a turn.</summary>
     private const int MessagesMin = 16;

@@ -8,7 +8,7 @@ namespace LogCluster.Node.Logging;
 /// <param name="ownersMax">Further owners in a minute share one allowance, under the name "others".</param>
 /// <param name="linesMax">The different lines of one owner in a minute.</param>
 /// <param name="summarise">Gets the number of lines that were left out, and their owner.</param>
-internal sealed class LineAllowance<TLine>(int ownersMax, int linesMax, TimeProvider time, Action<long, string> summarise)
+internal sealed class LogRateLimiter<TLine>(int ownersMax, int linesMax, TimeProvider time, Action<long, string> summarise)
 {
     private readonly Lock _lock = new();
     private SortedDictionary<string, Usage> _owners = new(StringComparer.Ordinal);

@@ -6,7 +6,7 @@ namespace LogCluster.Node.Groups;
 /// Chooses the groups that a round samples. A node may have thousands of abandoned groups. These take turns, so that each
 /// is sampled once in a diagnosis window. All others are sampled in every round. Belongs to the monitor's loop.
 /// </summary>
-internal sealed class SamplingTurns
+internal sealed class SamplingSchedule
 {
     /// <summary>So many unused groups cost too little to make them wait.</summary>
     private const int UnusedPerRoundMin = 500;

@@ -6,7 +6,7 @@ namespace LogCluster.QueueService.Runtime;
 /// The retry backoff of the queue service. Delays stay short for as long as a failover takes. Then they grow, so that thousands of waiting
 /// clients do not keep a busy node from recovering.
 /// </summary>
-internal static class RetryPauses
+internal static class RetryDelays
 {
     public const int LongestMs = 1_000;
     private const int ShortMs = 200;

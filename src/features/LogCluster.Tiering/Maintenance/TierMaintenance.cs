@@ -4,7 +4,7 @@ using LogCluster.Storage;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;
 
-namespace LogCluster.Tiering.Upkeep;
+namespace LogCluster.Tiering.Maintenance;
 
 /// <summary>
 /// Runs the maintenance passes for one replica of a tiered log. A pass needs only segment metadata, so retention continues during an object

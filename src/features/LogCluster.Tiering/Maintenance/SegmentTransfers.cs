@@ -7,7 +7,7 @@ using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;
 
-namespace LogCluster.Tiering.Upkeep;
+namespace LogCluster.Tiering.Maintenance;
 
 /// <summary>
 /// Uploads and deletes remote segments. Each operation writes a <c>__remote_log_metadata</c> record before and after it, so that topic

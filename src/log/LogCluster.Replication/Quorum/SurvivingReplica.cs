@@ -11,7 +11,7 @@ namespace LogCluster.Replication.Quorum;
 /// One replica of a quorum whose majority is lost for good, while its node is stopped. <see cref="KeepOnly"/> lets the log go on without
 /// the others. Records that only they had are lost.
 /// </summary>
-public sealed class QuorumRemains
+public sealed class SurvivingReplica
 {
     /// <summary>
     /// The lost voters may have held elections without this replica. Their epochs must not come again: brokers may have records of them.
@@ -25,7 +25,7 @@ public sealed class QuorumRemains
     private readonly IQuorumRecordFormat _format;
     private readonly LeaderEpoch _latestEpoch;
 
-    private QuorumRemains(PartitionLog log, IQuorumRecordFormat format, VoterSet voters, OffsetAndEpoch end, LeaderEpoch latestEpoch) =>
+    private SurvivingReplica(PartitionLog log, IQuorumRecordFormat format, VoterSet voters, OffsetAndEpoch end, LeaderEpoch latestEpoch) =>
         (_log, _format, Voters, End, _latestEpoch) = (log, format, voters, end, latestEpoch);
 
     /// <summary>The voters that the log names; none if the configuration does.</summary>
@@ -38,7 +38,7 @@ public sealed class QuorumRemains
     /// Reads what a stopped node has of the metadata log. Throws <see cref="InvalidDataException"/> with one plain sentence for a log that
     /// is damaged or has lost records.
     /// </summary>
-    public static QuorumRemains Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long wallClockMs)
+    public static SurvivingReplica Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long wallClockMs)
     {
         var outline = QuorumBatches.Outline(
             log,
@@ -52,7 +52,13 @@ public sealed class QuorumRemains
             );
         var election = new ElectionStateFile(disk, log.Directory).Read();
         var voters = QuorumBatches.ReadVoters(log, VoterSet.Empty, snapshots.Newest?.Voters, format).Latest;
-        return new QuorumRemains(log, format, voters, outline.End, election.Epoch > outline.LastEpoch ? election.Epoch : outline.LastEpoch);
+        return new SurvivingReplica(
+            log,
+            format,
+            voters,
+            outline.End,
+            election.Epoch > outline.LastEpoch ? election.Epoch : outline.LastEpoch
+        );
     }
 
     /// <summary>

@@ -10,7 +10,7 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Node.Authentication;
 
 /// <summary>The SCRAM users with which a new cluster begins, in the notation of <c>--add-scram</c> (KIP-900).</summary>
-public static partial class FirstUsers
+public static partial class InitialUsers
 {
     public const string Key = "logcluster.initial.scram.users";
 

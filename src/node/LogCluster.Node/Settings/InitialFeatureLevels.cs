@@ -8,7 +8,7 @@ namespace LogCluster.Node.Settings;
 /// <summary>
 /// The feature levels of a new cluster, from the options <c>--release-version</c> and <c>--feature</c> of a format (KIP-1022).
 /// </summary>
-public static class FirstLevels
+public static class InitialFeatureLevels
 {
     /// <summary>The levels above 0. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
     /// <param name="release">Such as 4.3, 4.3.1 or 4.3-IV0; null when not given.</param>

@@ -4,7 +4,7 @@ namespace LogCluster.Tiering.Reading;
 /// Tracks how fast a log's upload backlog grows. It measures from the last upload that cleared the backlog, so it counts all new records
 /// while uploads fail, and the excess while they are too slow. Immutable.
 /// </summary>
-public sealed record CopyTrend
+public sealed record UploadTrend
 {
     /// <summary>The baseline sample, and the sample that replaces it after one window.</summary>
     private (Sample From, Sample Next)? Samples { get; init; }
@@ -20,7 +20,7 @@ public sealed record CopyTrend
 
     /// <param name="hasCopyDue">Whether an upload is due or running.</param>
     /// <param name="windowMs">The sampling window. The trend covers one to two windows.</param>
-    public CopyTrend After(long monotonicMs, long uncopiedBytes, bool hasCopyDue, long windowMs)
+    public UploadTrend After(long monotonicMs, long uncopiedBytes, bool hasCopyDue, long windowMs)
     {
         var now = new Sample(monotonicMs, uncopiedBytes);
         if (Samples is not var (from, next) || (!hasCopyDue && (WaitsSinceMs is not null || uncopiedBytes < next.Bytes)))

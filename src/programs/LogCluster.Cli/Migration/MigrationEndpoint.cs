@@ -14,7 +14,7 @@ namespace LogCluster.Cli.Migration;
 /// One end of a move, RabbitMQ or LogCluster, through AMQP and the management API. Throws <see cref="AdminException"/>, whose message never
 /// has the password.
 /// </summary>
-internal sealed class AmqpSide : IDisposable
+internal sealed class MigrationEndpoint : IDisposable
 {
     /// <summary>From 5672 to 15672, and with TLS from 5671 to 15671.</summary>
     private const int ApiPortOffset = 10_000;
@@ -32,7 +32,7 @@ internal sealed class AmqpSide : IDisposable
     /// <param name="password">Replaces that of the address; null for none.</param>
     /// <param name="loginAdvice">The sentence that follows a refused login.</param>
     /// <param name="apiOption">The option that names the management API of this end.</param>
-    public AmqpSide(Uri address, Uri? api, string? password, TimeSpan timeout, string loginAdvice, string apiOption)
+    public MigrationEndpoint(Uri address, Uri? api, string? password, TimeSpan timeout, string loginAdvice, string apiOption)
     {
         (_loginAdvice, _apiOption) = (loginAdvice, apiOption);
         _amqp = new()

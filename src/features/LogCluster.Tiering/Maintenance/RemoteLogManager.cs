@@ -11,7 +11,7 @@ using LogCluster.Storage;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
 
-namespace LogCluster.Tiering.Upkeep;
+namespace LogCluster.Tiering.Maintenance;
 
 /// <summary>
 /// Manages the tiered logs of a node (KIP-405). One loop runs these steps, at least once a second while there are tiered logs:
@@ -48,7 +48,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private long IntervalMs => config.Current.RemoteLogManagerTaskIntervalMs;
 
-    private long AbandonedBeforeMs => MonotonicMs - (services.Rules.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
+    private long AbandonedBeforeMs => MonotonicMs - (services.Failpoints.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
 
     /// <summary>The status of each tiered partition that this node leads.</summary>
     public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);
@@ -57,7 +57,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         foreach (var gone in touched.Where(id => image.FindTopic(id) is null).Select(_image.FindTopic).OfType<TopicImage>())
-            _deleted.Note(gone, MayHaveSegments(_image, gone.Name), _image.FindTopic(InternalTopic.RemoteLogMetadata.Name));
+            _deleted.Note(gone, MayHaveSegments(_image, gone.Name), _image.FindTopic(SystemTopic.RemoteLogMetadata.Name));
         _image = image;
         if (touched.Count > 0)
             Wake();
@@ -81,14 +81,14 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             var wakes = _wakes.Version;
             FindLogs();
             var isAnyShort = _logs.Count > 0 && partitions.Directories.Online.Any(directory => directory.IsShortOfSpace);
-            var looks = _logs.Where(log => IsDue(log, isAnyShort)).Select(LookAsync).ToList();
-            foreach (var look in looks)
-                await look;
+            var passes = _logs.Where(log => IsDue(log, isAnyShort)).Select(RunPassAsync).ToList();
+            foreach (var pass in passes)
+                await pass;
             StartTransfers();
             if (_deleted.HasNotes || MonotonicMs - sweptMs >= IntervalMs)
             {
                 sweptMs = MonotonicMs;
-                _deleted.StartSweep(_image.FindTopic(InternalTopic.RemoteLogMetadata.Name), AbandonedBeforeMs, runtime.Failures);
+                _deleted.StartSweep(_image.FindTopic(SystemTopic.RemoteLogMetadata.Name), AbandonedBeforeMs, runtime.Failures);
             }
 
             await _wakes.WaitAsync(
@@ -146,7 +146,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private bool IsShortOfSpace(Partition replica) => !replica.IsClosed && partitions.Directories.Of(replica.Log).IsShortOfSpace;
 
-    private async Task LookAsync(TierMaintenance log)
+    private async Task RunPassAsync(TierMaintenance log)
     {
         var replica = log.Remote.Replica;
         var epoch = replica.Leadership.Epoch;

@@ -15,15 +15,15 @@ namespace LogCluster.Metadata.Controllers;
 /// <item>Producers are rejected if it is internal, and otherwise need CLUSTER_ACTION.</item>
 /// </list>
 /// </summary>
-public sealed class InternalTopic
+public sealed class SystemTopic
 {
     private const string PolicyKey = "cleanup.policy";
     private const string RetentionKey = "retention.ms";
     private const string MinInSyncKey = "min.insync.replicas";
 
-    private InternalTopic(string name, string contents) => (Name, Contents) = (name, contents);
+    private SystemTopic(string name, string contents) => (Name, Contents) = (name, contents);
 
-    public static InternalTopic Offsets { get; } =
+    public static SystemTopic Offsets { get; } =
         new("__consumer_offsets", "committed offsets")
         {
             IsInternal = true,
@@ -32,7 +32,7 @@ public sealed class InternalTopic
             FindDependent = FindQueues,
         };
 
-    public static InternalTopic Transactions { get; } =
+    public static SystemTopic Transactions { get; } =
         new("__transaction_state", "transaction state")
         {
             IsInternal = true,
@@ -47,7 +47,7 @@ public sealed class InternalTopic
         };
 
     /// <summary>The delivery state of share groups and queues. The share coordinator deletes old records itself (KIP-932).</summary>
-    public static InternalTopic ShareState { get; } =
+    public static SystemTopic ShareState { get; } =
         new("__share_group_state", "acknowledgements")
         {
             IsInternal = true,
@@ -59,7 +59,7 @@ public sealed class InternalTopic
         };
 
     /// <summary>The AMQP exchanges, queues and bindings. Kafka never reads this topic.</summary>
-    public static InternalTopic AmqpTopology { get; } =
+    public static SystemTopic AmqpTopology { get; } =
         new("__amqp_topology", "queues and bindings")
         {
             IsInternal = true,
@@ -71,7 +71,7 @@ public sealed class InternalTopic
         };
 
     /// <summary>The list of remote segments (KIP-405). Kafka brokers create and write this topic as ordinary clients.</summary>
-    public static InternalTopic RemoteLogMetadata { get; } =
+    public static SystemTopic RemoteLogMetadata { get; } =
         new("__remote_log_metadata", "the list of remote segments")
         {
             IsAlwaysDurable = true,
@@ -84,7 +84,7 @@ public sealed class InternalTopic
         };
 
     /// <summary>The schema registry's data. While no broker runs the registry, it is an ordinary topic for other registries.</summary>
-    public static InternalTopic Schemas { get; } =
+    public static SystemTopic Schemas { get; } =
         new(RegistryCall.Topic, "schemas")
         {
             IsAlwaysDurable = true,
@@ -107,9 +107,9 @@ public sealed class InternalTopic
                     : $"The schema registry needs {name}, or it would reuse ids. Remove {RegistryCall.ListenerKey} from all brokers first.",
         };
 
-    public static IReadOnlyList<InternalTopic> All => Table;
+    public static IReadOnlyList<SystemTopic> All => Table;
 
-    private static InternalTopic[] Table { get; } = [Offsets, Transactions, ShareState, AmqpTopology, RemoteLogMetadata, Schemas];
+    private static SystemTopic[] Table { get; } = [Offsets, Transactions, ShareState, AmqpTopology, RemoteLogMetadata, Schemas];
 
     public string Name { get; }
 
@@ -155,7 +155,7 @@ public sealed class InternalTopic
 
     /// <summary>Returns the row of a topic; null for an ordinary topic.</summary>
     /// <param name="node">This node's settings, for callers that run before the image contains its registration.</param>
-    public static InternalTopic? Find(string? name, MetadataImage image, NodeConfig? node = null)
+    public static SystemTopic? Find(string? name, MetadataImage image, NodeConfig? node = null)
     {
         var row = RowOf(name);
         return row != Schemas || image.HasSchemaRegistry || node?.SchemaRegistryListener is { Length: > 0 } ? row : null;
@@ -232,7 +232,7 @@ public sealed class InternalTopic
         QueueResources.HasQueues(image) ? $"The durable queues of AMQP need {name}. Delete them first." : null;
 
     /// <summary>Finds a row without allocating, because each produced batch is checked.</summary>
-    private static InternalTopic? RowOf(string? name)
+    private static SystemTopic? RowOf(string? name)
     {
         foreach (var row in Table)
         {

@@ -1,7 +1,7 @@
 namespace LogCluster.Rules.Diagnosis;
 
 /// <summary>The rules of a verdict, which the metrics of a node and logctl share. A pure function.</summary>
-public static class GroupJudge
+public static class GroupEvaluator
 {
     private const int LoopJoinsMin = 3;
 

@@ -13,7 +13,7 @@ namespace LogCluster.KafkaApi.Gateway;
 /// The next request ends the poll and starts after it. Used by the receiving loop; <see cref="CompleteFetchNow"/> is thread-safe.
 /// </summary>
 #pragma warning disable CA1001 // A source without a timer holds nothing to release.
-internal sealed class FetchTurn(GatewayNode node, Connection connection, IRequestRouter? router)
+internal sealed class FetchSequencer(GatewayNode node, Connection connection, IRequestRouter? router)
 #pragma warning restore CA1001
 {
     /// <summary>How long a fetch keeps waiting after the next fetch arrives. Without it, pipelined fetches would busy-loop.</summary>
@@ -42,9 +42,9 @@ internal sealed class FetchTurn(GatewayNode node, Connection connection, IReques
     private RequestRun StartNow(PooledBuffer frame, RequestUsage? usage)
     {
         Invariant.Check(_fetch.IsCompleted);
-        var hurry = _completeNow = IsFetch(frame) ? new() : null;
-        var run = node.Table.Start(frame, connection, connection.Origin, usage, new(router, IsSplit: true, hurry));
-        if (hurry is null)
+        var completeNow = _completeNow = IsFetch(frame) ? new() : null;
+        var run = node.Table.Start(frame, connection, connection.Origin, usage, new(router, IsSplit: true, completeNow));
+        if (completeNow is null)
             return run;
         _fetch = ApiTable.EndOf(run.Response).AsTask();
         return run with { Ordered = default };

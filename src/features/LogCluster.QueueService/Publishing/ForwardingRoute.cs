@@ -12,7 +12,7 @@ namespace LogCluster.QueueService.Publishing;
 /// Routes messages out of a queue: through its dead-letter exchange or, for a delay queue, through its exchange's bindings. Each dead
 /// letter needs the permissions of the user who set the dead-letter exchange, and of the one who set its key (decision 0022).
 /// </summary>
-internal readonly struct OnwardRoute(AmqpQueue queue, QueueOptions options, TopologyCache topology, AmqpContext node)
+internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, TopologyCache topology, AmqpContext node)
 {
     /// <summary>The user whose permissions apply; null if the node's permissions apply.</summary>
     private Sender? Owner { get; } = SenderOf(options.DeadLetterOwner);

@@ -4,7 +4,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;
 
-namespace LogCluster.Tiering.Upkeep;
+namespace LogCluster.Tiering.Maintenance;
 
 /// <summary>
 /// Deletes the remote segments of deleted topics. A topic's absence from the metadata proves nothing: this node may lag, or the metadata

@@ -7,7 +7,7 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Queues;
 
 /// <summary>A client that repeats each call until it succeeds, for scenarios that keep their own books.</summary>
-internal abstract class PatientClient(ClusterWorkload workload, string name) : CoordinatorClient(workload, name)
+internal abstract class RetryingClient(ClusterWorkload workload, string name) : CoordinatorClient(workload, name)
 {
     private readonly Dictionary<TopicIdPartition, int> _sequences = [];
     private long _producerId = -1;

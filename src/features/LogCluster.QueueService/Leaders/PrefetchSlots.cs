@@ -4,7 +4,7 @@ namespace LogCluster.QueueService.Leaders;
 /// Tracks since when each free slot of a consumer's prefetch has been free. RabbitMQ fills such a slot at once. Here the message stays in
 /// its queue while the consumer is busy, and must not expire there. Times are on the wall clock. Not thread-safe.
 /// </summary>
-internal sealed class PrefetchRoom
+internal sealed class PrefetchSlots
 {
     /// <summary>The maximum number of tracked runs. Further slots join the newest run, which then counts as younger than it is.</summary>
     private const int RunsMax = 16;

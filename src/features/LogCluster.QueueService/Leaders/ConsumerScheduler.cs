@@ -5,7 +5,7 @@ namespace LogCluster.QueueService.Leaders;
 /// rejoins at the end when it gets credit. Higher priorities come first. Not thread-safe.
 /// </summary>
 /// <param name="hasSingleActive">Only one consumer gets messages until it leaves: the oldest of the highest priority.</param>
-internal sealed class ConsumerTurns(bool hasSingleActive)
+internal sealed class ConsumerScheduler(bool hasSingleActive)
 {
     private readonly List<QueueConsumer> _byAge = [];
     private readonly LinkedList<QueueConsumer> _line = [];

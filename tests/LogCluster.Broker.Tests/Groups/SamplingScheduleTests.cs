@@ -3,12 +3,12 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Broker.Tests.Groups;
 
-public sealed class SamplingTurnsTests
+public sealed class SamplingScheduleTests
 {
     [Fact]
     public void Unused_groups_are_sampled_once_in_a_window_and_the_others_in_every_round()
     {
-        var turns = new SamplingTurns();
+        var turns = new SamplingSchedule();
         var groups = Enumerable.Range(0, 10_000).Select(number => (Id: $"{number}", HasMembers: number == 0)).ToList();
         Assert.Equal(10_000, Round().Count);
 
