@@ -200,6 +200,31 @@ public sealed class AmqpAuthorizationTests : IDisposable
             }
         );
 
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void Messages_reserved_for_a_slowed_consumer_survive_other_readers_and_do_not_halt_expiry(bool consumes, bool isTemporary) =>
+        Run(
+            async (shop, admin) =>
+            {
+                await AsAdminAsync(kafka => kafka.CallAsync(QuotaOfUser("shop", "consumer_byte_rate", 10_000), 1));
+                await shop.ConsumeAsync(await admin.DeclareAsync("now", new() { ["x-message-ttl"] = 0 }, autoDelete: isTemporary), 60);
+                await _broker.Delay(TimeSpan.FromSeconds(1));
+                await admin.FillAsync("now", Enumerable.Repeat(new string('x', 10_000), 100));
+                await _broker.Delay(TimeSpan.FromSeconds(2));
+                Assert.Equal(0, await admin.CountAsync("now"));
+                if (consumes)
+                    await admin.ConsumeAsync("now", 1);
+                else
+                    Assert.Null(await admin.GetAsync("now"));
+                var count = 0;
+                for (; await shop.NextAsync(TimeSpan.FromSeconds(60)) is { } delivery; count++)
+                    shop.Ack(delivery);
+                Assert.Equal(60, count);
+            }
+        );
+
     [Fact]
     public void A_dead_letter_waits_until_its_revoked_way_is_declared_again() =>
         Run(

@@ -62,6 +62,13 @@ public sealed class ConsumerHolds
         Hold(record, holder);
     }
 
+    /// <summary>Moves a record from its consumer holder to another.</summary>
+    public void Transfer(OpenRecord record, ConsumerHolder holder)
+    {
+        Release(record);
+        Hold(record, holder);
+    }
+
     /// <summary>Gives a holder the record that it has from an earlier delivery, unless that is held, dead or done.</summary>
     public void Claim(long offset, ConsumerHolder holder)
     {

@@ -44,8 +44,11 @@ public sealed class DeliveryWindow
     /// <summary>A record for a consumer that waits has so long to arrive. So a time to live of 0 means now or never.</summary>
     private const int ArrivalMs = 1_000;
 
-    /// <summary>Limits the wait of an expired record for a busy consumer, because no record behind it can expire meanwhile.</summary>
+    /// <summary>Limits the wait of an expired record for a busy consumer.</summary>
     private const int ReservationMsMax = 120_000;
+
+    /// <summary>How soon the driver must revisit an expired record that it has not reserved for its consumer yet.</summary>
+    private const int ReservationRetryMs = 100;
 
     private readonly QueueFailpoints _failpoints;
     private readonly IQueueObserver _observer;
@@ -174,7 +177,8 @@ public sealed class DeliveryWindow
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
 
     /// <summary>When the next available record expires, on the wall clock. As in RabbitMQ, no later one expires before it.</summary>
-    public long NextExpiryMs => Head is { } record ? ExpiryOf(record, Consumers.RoomSinceMs) : long.MaxValue;
+    public long NextExpiryMs =>
+        Head is { } record ? (IsExpired(record) ? _wallClockMs + ReservationRetryMs : ExpiryOf(record)) : long.MaxValue;
 
     /// <summary>How much more may wait; negative above a limit. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
     public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
@@ -233,11 +237,7 @@ public sealed class DeliveryWindow
     public OpenRecord? Find(long offset) => _byOffset.GetValueOrDefault(offset)?.Value ?? _early.GetValueOrDefault(offset);
 
     /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
-    public OpenRecord? NextAvailable() => NextAvailable(Consumers.RoomSinceMs);
-
-    /// <summary>The same for one holder, which must not get a record that expired before it had room.</summary>
-    /// <param name="roomSinceMs">On the wall clock; <see cref="long.MaxValue"/> for a holder without a prefetch.</param>
-    public OpenRecord? NextAvailable(long roomSinceMs)
+    public OpenRecord? NextAvailable()
     {
         while (Head is { } record && !Consumers.MayStillClaim(record))
         {
@@ -247,13 +247,17 @@ public sealed class DeliveryWindow
                 BeginArchiving(record, DeathReason.Due);
             else if (!HasAttemptsLeft(record))
                 BeginArchiving(record, DeathReason.DeliveryLimit);
-            else if (ExpiryOf(record, roomSinceMs) <= _wallClockMs)
+            else if (IsExpired(record, Consumers.RoomSinceMs))
                 BeginArchiving(record, DeathReason.Expired);
             else
                 return record;
         }
         return null;
     }
+
+    /// <summary>Checks whether a record has expired for a holder, which may still get it if its prefetch had room in time.</summary>
+    /// <param name="roomSinceMs">On the wall clock; <see cref="long.MaxValue"/> for a holder without a prefetch.</param>
+    public bool IsExpired(OpenRecord record, long roomSinceMs = long.MaxValue) => ExpiryOf(record, roomSinceMs) <= _wallClockMs;
 
     /// <summary>The survey that lacks records below this offset; null if none does.</summary>
     /// <param name="counts">The caller needs the length of the queue too, and not only its order.</param>
@@ -513,10 +517,8 @@ public sealed class DeliveryWindow
 
     private bool HasAttemptsLeft(OpenRecord record) => _failpoints.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
 
-    private bool IsExpired(OpenRecord record) => ExpiryOf(record, roomSinceMs: long.MaxValue) <= _wallClockMs;
-
     /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
-    private long ExpiryOf(OpenRecord record, long roomSinceMs)
+    private long ExpiryOf(OpenRecord record, long roomSinceMs = long.MaxValue)
     {
         var ttlMs = _failpoints.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
         var startMs = record.Facts.TimestampMs;

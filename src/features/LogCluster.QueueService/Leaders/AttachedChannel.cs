@@ -47,6 +47,12 @@ internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExcl
 
     public PrefetchSlots Room { get; } = new();
 
+    /// <summary>The expired messages that wait for this consumer's credit; null if there are none.</summary>
+    public ReservedMessages? Reserved { get; set; }
+
+    /// <summary>The number of prefetch slots without a sent or reserved message. It may be negative.</summary>
+    public long FreeSlotCount => ReservedMax - Sent.Count - (Reserved?.Count ?? 0);
+
     public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
 
     /// <summary>The consumer's node in the round-robin list.</summary>

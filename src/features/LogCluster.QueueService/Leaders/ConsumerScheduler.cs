@@ -74,7 +74,7 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
         for (var i = 0; i < _byAge.Count && count < countMax; i++)
         {
             if (!hasSingleActive || _byAge[i] == _active)
-                count += Math.Max(0, _byAge[i].ReservedMax - _byAge[i].Sent.Count);
+                count += Math.Max(0, _byAge[i].FreeSlotCount);
         }
 
         return Math.Min(count, countMax);

@@ -34,11 +34,18 @@ internal sealed class PrefetchSlots
     }
 
     /// <summary>Fills the oldest slot with a delivery.</summary>
-    public void Use()
+    public void Use() => UseReserved(Reserve());
+
+    /// <summary>Removes the oldest slot for a later delivery, and returns when it became free.</summary>
+    public long Reserve()
     {
-        _lastUsedSinceMs = SinceMs;
+        var sinceMs = SinceMs;
         RemoveOldest(1);
+        return sinceMs;
     }
+
+    /// <summary>Fills a slot that <see cref="Reserve"/> has returned.</summary>
+    public void UseReserved(long sinceMs) => _lastUsedSinceMs = sinceMs;
 
     /// <summary>Frees the slots of the last deliveries, which have not reached the client.</summary>
     public void Restore(int count)

@@ -18,7 +18,7 @@ namespace LogCluster.QueueService.Leaders;
 /// lost in transit, and is requeued.
 /// </para>
 /// <para>
-/// Invariant: only an attached channel holds messages.
+/// Invariant: only an attached channel or its consumers hold messages.
 /// </para>
 /// </summary>
 internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpContext node)
@@ -27,6 +27,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private const int GracePeriodMs = 10_000;
 
     private const int RereadAfterMs = 1_000;
+    private const int ReservationCheckMs = 1_000;
 
     /// <summary>How long basic.get waits for a download before it reports an empty queue.</summary>
     private const int DownloadTimeoutMs = 5_000;
@@ -42,6 +43,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private readonly Dictionary<Uuid, AttachedChannel> _channels = [];
     private readonly Dictionary<AttachedChannel, long> _graceEndsMs = [];
     private readonly List<(AttachedChannel To, QueueReport Report)> _reports = [];
+    private readonly List<QueueConsumer> _withReserved = [];
 
     /// <summary>The deliveries that the window has made, and whose messages are still to be read.</summary>
     private readonly List<Delivery> _unread = [];
@@ -51,7 +53,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private bool _rereadsAfterDownload;
     private long _downloadDeadlineMs = long.MaxValue;
 
-    /// <summary>A lower bound on every consumer's <see cref="PrefetchSlots.SinceMs"/>. <see cref="ExpireUnreserved"/> raises it.</summary>
+    /// <summary>A lower bound on every consumer's <see cref="PrefetchSlots.SinceMs"/>. <see cref="ReserveExpired"/> raises it.</summary>
     private long _roomSinceMs = long.MaxValue;
 
     public int ConsumerCount => _turns.Count;
@@ -125,13 +127,22 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             ? _turns.CountReserved(window.ReadyCount)
             : 0;
 
-    /// <summary>Expires the first messages if no consumer had room for them in time. Returns true if any has expired.</summary>
+    /// <summary>
+    /// Reserves the first expired messages for consumers that had room in time, and expires the others. Returns true if there were any.
+    /// </summary>
     public bool ExpireUnreserved(DeliveryWindow window)
     {
+        foreach (var consumer in _withReserved)
+        {
+            consumer.Reserved!.Trim(window, window.Settings.IsHeld ? 0 : consumer.ReservedMax - consumer.Sent.Count);
+            if (consumer.Reserved.Count == 0)
+                consumer.Reserved = null;
+        }
+
+        _withReserved.RemoveAll(consumer => consumer.Reserved is null);
         if (window.NextExpiryMs == long.MaxValue)
             return false;
         var head = window.NextAvailable();
-        _roomSinceMs = long.MaxValue;
         foreach (var consumer in _turns.Active)
         {
             if (window.Settings.IsHeld)
@@ -140,7 +151,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 TrackRoom(consumer);
         }
 
-        window.Consumers.RoomSinceMs = _roomSinceMs;
+        ReserveExpired(window);
         return window.NextAvailable() != head;
     }
 
@@ -180,7 +191,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         facts.Partition = partition;
         (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.UnackedCount));
         facts.Consumers = ConsumerCount;
-        Invariant.Check(facts.Unacknowledged == _channels.Values.Sum(channel => channel.Unacknowledged.Count));
+        var reservedCount = _withReserved.Sum(consumer => consumer.Reserved!.Count);
+        Invariant.Check(facts.Unacknowledged == reservedCount + _channels.Values.Sum(channel => channel.Unacknowledged.Count));
         return facts;
     }
 
@@ -211,7 +223,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     public long NextDueMs() =>
         Math.Min(
             Math.Min(IfAhead(_rereadAtMs), IfAhead(_downloadDeadlineMs)),
-            _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue
+            Math.Min(
+                _graceEndsMs.Count > 0 ? _graceEndsMs.Values.Min() : long.MaxValue,
+                _withReserved.Count > 0 ? node.MonotonicMs + ReservationCheckMs : long.MaxValue
+            )
         );
 
     /// <summary>Notifies all channels that this leader is stopping.</summary>
@@ -246,8 +261,41 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     {
         if (!_turns.IsActive(consumer))
             return;
-        consumer.Room.Resize(consumer.ReservedMax - consumer.Sent.Count, node.Runtime.WallClockMs);
+        consumer.Room.Resize(consumer.FreeSlotCount, node.Runtime.WallClockMs);
         _roomSinceMs = Math.Min(_roomSinceMs, consumer.Room.SinceMs);
+    }
+
+    /// <summary>Moves expired messages from the head of the queue to the consumers that had room for them in time.</summary>
+    private void ReserveExpired(DeliveryWindow window)
+    {
+        for (var i = 0; i < DeliveriesPerTurn; i++)
+        {
+            window.Consumers.RoomSinceMs = _roomSinceMs = _turns.Active.Min(one => (long?)one.Room.SinceMs) ?? long.MaxValue;
+            if (window.NextAvailable() is not { } record || !window.IsExpired(record))
+                return;
+            WaitsForMark = !window.Consumers.TryReserve(record);
+            if (WaitsForMark)
+                return;
+            var consumer = _turns
+                .Active.Where(one => !window.IsExpired(record, one.Room.SinceMs))
+                .MaxBy(one => (one.Priority, -(one.Reserved?.Count ?? 0)))!;
+            if (consumer.Reserved is null)
+                _withReserved.Add(consumer);
+            (consumer.Reserved ??= new()).Add(window, record, consumer.Room.Reserve());
+        }
+    }
+
+    private void Remove(QueueConsumer consumer)
+    {
+        _turns.Remove(consumer);
+        if (consumer.Reserved is not { } reserved)
+            return;
+        _withReserved.Remove(consumer);
+        _ = store.Drive(window =>
+        {
+            reserved.Trim(window, countMax: 0);
+            return true;
+        });
     }
 
     private long IfAhead(long monotonicMs) => monotonicMs > node.MonotonicMs ? monotonicMs : long.MaxValue;
@@ -277,7 +325,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         foreach (var id in channel.Consumers.Keys.Except(state.Consumers.Select(listed => listed.Id)).ToList())
         {
             channel.Consumers.Remove(id, out var gone);
-            _turns.Remove(gone!);
+            Remove(gone!);
         }
 
         // Even an empty report confirms the epoch.
@@ -308,7 +356,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         _channels.Remove(channel.Id);
         _graceEndsMs.Remove(channel);
         foreach (var consumer in channel.Consumers.Values)
-            _turns.Remove(consumer);
+            Remove(consumer);
         var outcome = node.Failpoints.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
         Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, outcome))]);
         Invariant.Check(channel.Unacknowledged.Count == 0);
@@ -322,6 +370,12 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         FollowDownload();
         window.Consumers.Exist = ConsumerCount > 0;
         window.Consumers.RoomSinceMs = _roomSinceMs;
+        for (var i = 0; i < _withReserved.Count && MayDeliver(window); i++)
+        {
+            if (ChooseReserved(window, _withReserved[i]))
+                return true;
+        }
+
         var (count, bytes) = MayDeliver(window) ? _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes) : default;
         var hasMore = count > 0 && store.Fill(window, new(count, IsForHolder: true));
         if (count == 0 && _turns.HasLine && MayDeliver(window) && window.ReadyCount > 0)
@@ -336,10 +390,12 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             WaitsForMark = !window.Consumers.TryReserve(record);
             if (WaitsForMark || _turns.Next(record.Facts.SizeBytes) is not { } consumer)
                 break;
-            if (window.NextAvailable(consumer.Room.SinceMs) != record)
+            var isTooLate = window.IsExpired(record, consumer.Room.SinceMs);
+            if (isTooLate || consumer.Reserved?.First(window)?.Record.Offset < record.Offset)
             {
-                // The message had expired before this consumer had room for it.
                 _turns.Correct(consumer, -1, -record.Facts.SizeBytes);
+                if (isTooLate)
+                    ReserveExpired(window);
                 return true;
             }
 
@@ -353,17 +409,44 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return hasMore && !WaitsForMark;
     }
 
+    /// <summary>Assigns a consumer its reserved messages, unless an earlier message was requeued. Returns true if it got any.</summary>
+    private bool ChooseReserved(DeliveryWindow window, QueueConsumer consumer)
+    {
+        var (last, batchBytes) = ((OpenRecord?)null, 0L);
+        while (consumer.HasCredit && _unread.Count < DeliveriesPerTurn && consumer.Reserved!.First(window) is var (record, roomSinceMs))
+        {
+            batchBytes += record.Batch == last?.Batch ? 0 : record.Batch.SizeBytes;
+            if (
+                window.NextAvailable()?.Offset < record.Offset
+                || (last is not null && record.Batch != last.Batch && batchBytes > DeliveryTurnBytes)
+            )
+                break;
+            _turns.Correct(consumer, 1, record.Facts.SizeBytes);
+            consumer.Room.UseReserved(roomSinceMs);
+            _unread.Add(new(record, consumer.Channel, consumer, window.Consumers.IsRedelivery(record), ShownCount: 0));
+            window.Consumers.Transfer(record, consumer.Channel);
+            last = record;
+        }
+
+        return last is not null;
+    }
+
     private GetOutcome ChooseOne(DeliveryWindow window, AttachedChannel channel)
     {
         FollowDownload();
         if (!MayDeliver(window))
             return GetOutcome.Answered;
         var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
-        var head = window.NextAvailable();
-        if (window.NextAvailable(roomSinceMs: long.MaxValue) is not { } record)
-            return hasMore || head is not null ? GetOutcome.MustReadOn : GetOutcome.Answered;
+        if (window.NextAvailable() is not { } record)
+            return hasMore ? GetOutcome.MustReadOn : GetOutcome.Answered;
         if (!window.Consumers.TryReserve(record))
             return GetOutcome.WaitsForMark;
+        if (window.IsExpired(record))
+        {
+            ReserveExpired(window);
+            return GetOutcome.MustReadOn;
+        }
+
         Deliver(window, record, channel, consumer: null);
         return GetOutcome.Answered;
     }
