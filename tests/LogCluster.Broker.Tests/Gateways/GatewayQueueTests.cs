@@ -133,6 +133,47 @@ public sealed class GatewayQueueTests
             }
         );
 
+    [Theory]
+    [InlineData(5, 1)]
+    [InlineData(0, 9)]
+    public void Acknowledgements_count_on_a_connection_whose_session_was_reopened_elsewhere(int oldFetches, int newFetches) =>
+        Run(
+            async (cluster, client) =>
+            {
+                var worker = await Member.StartAsync(cluster, client);
+                await worker.TakeAsync(3);
+                for (var i = 0; i < oldFetches; i++)
+                    await worker.FetchAsync(recordsMax: 100);
+                using var second = await cluster.ConnectGatewayAsync(2);
+                worker = new(cluster, second, "a");
+                for (var i = 0; i < newFetches; i++)
+                    await worker.FetchAsync(recordsMax: 100);
+                Assert.Equal(new ErrorCode[3], await worker.AcceptAsync(client));
+            }
+        );
+
+    [Fact]
+    public void Sessions_closed_on_another_connection_do_not_exhaust_the_session_limit() =>
+        Run(
+            async (cluster, client) =>
+            {
+                var worker = await Member.StartAsync(cluster, client);
+                using var second = await cluster.ConnectGatewayAsync(2);
+                foreach (var name in "bcdefghijklm")
+                {
+                    await worker.FetchAsync(recordsMax: 100);
+                    await new Member(cluster, client, $"{name}").FetchAsync(recordsMax: 100);
+                    var close = new ShareAcknowledgeRequest
+                    {
+                        GroupId = Member.Group,
+                        MemberId = $"{name}",
+                        ShareSessionEpoch = -1,
+                    };
+                    Assert.Equal(ErrorCode.None, (await second.CallAsync(close, 2)).ErrorCode);
+                }
+            }
+        );
+
     private static async Task AcknowledgeApartAsync(TestCluster cluster, TestConnection client, int gateway)
     {
         var worker = await Member.StartAsync(cluster, client);

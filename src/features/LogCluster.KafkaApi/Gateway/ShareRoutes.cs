@@ -83,48 +83,45 @@ internal static class ShareRoutes
             )
             .ToLookup(one => one.Broker, one => one.Entry);
         var (error, session) = SplitShareSession.Begin(call.Gateway, (request.GroupId, request.MemberId), request.ShareSessionEpoch);
-        if (error == ErrorCode.ShareSessionNotFound && call.Node.Failpoints.ForwardsAcknowledgementsWithoutSession)
-            return await AcknowledgeWithoutSessionAsync(call, topics, closes);
-        if (session is null)
+        if (session is null && !call.Node.Failpoints.ForwardsAcknowledgementsWithoutSession)
             return new() { ErrorCode = error };
-        var legs = new List<(Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse> Part, LeaderSession Session)>();
-        foreach (var broker in topics.Select(led => led.Key).Union(closes ? session.Brokers : []).DefaultIfEmpty(call.Node.Self).ToList())
-        {
-            var part = call.PartFor(broker);
-            var leader = session.At(broker, part.Link);
-            (part.Request.Topics, part.Request.ShareSessionEpoch) = (
-                [.. topics[broker]],
-                closes ? ShareSessions.CloseEpoch : leader.NextEpoch
-            );
-            legs.Add((part, leader));
-        }
 
-        await call.SendAsync([.. legs.Where(leg => leg.Session.IsOpen).Select(leg => leg.Part)]);
-        legs.ForEach(leg => leg.Session.OnResponse(leg.Part.Response is { ErrorCode: ErrorCode.None }));
-        return Merge(legs.ConvertAll(leg => leg.Part));
-    }
-
-    /// <summary>
-    /// Forwards acknowledgements for a session that another connection opened, possibly through another gateway. Only that connection
-    /// knows the leaders' epochs, so they stay unchanged. A final request goes to every broker, because any of them may hold a session.
-    /// </summary>
-    private static async Task<ShareAcknowledgeResponse> AcknowledgeWithoutSessionAsync(
-        SplitCall<ShareAcknowledgeRequest, ShareAcknowledgeResponse> call,
-        ILookup<NodeId, ShareAcknowledgeRequest.AcknowledgeTopic> topics,
-        bool closes
-    )
-    {
-        var parts = new List<Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse>>();
-        foreach (var broker in topics.Select(led => led.Key).Union(closes || topics.Count == 0 ? call.UnfencedBrokers() : []))
-        {
-            var part = call.PartFor(broker);
-            part.Request.Topics = [.. topics[broker]];
-            part.Request.ShareSessionEpoch = closes ? ShareSessions.CloseEpoch : ShareAcknowledgeHandler.UncheckedEpoch;
-            parts.Add(part);
-        }
-
+        // Another connection may have opened or reopened the session, possibly through another gateway. Only that connection knows the
+        // leaders' epochs, so they stay unchanged. A final request goes to every broker, because any of them may hold a session.
+        var brokers = topics
+            .Select(led => led.Key)
+            .Union(closes || topics.Count == 0 ? call.UnfencedBrokers() : [])
+            .DefaultIfEmpty(call.Node.Self)
+            .ToList();
+        var parts = brokers.ConvertAll(broker =>
+            PartFor(broker, closes ? ShareSessions.CloseEpoch : ShareAcknowledgeHandler.UncheckedEpoch)
+        );
         await call.SendAsync(parts);
-        return parts.TrueForAll(part => part.Response is { ErrorCode: not ErrorCode.None }) ? parts[0].Response! : Merge(parts);
+        if (session is null)
+            return parts.TrueForAll(part => part.Response is { ErrorCode: not ErrorCode.None }) ? parts[0].Response : Merge(parts);
+        foreach (var (index, broker) in brokers.Index())
+        {
+            if (parts[index].Response is { ErrorCode: ErrorCode.None })
+                continue;
+            var leader = session.At(broker, parts[index].Link);
+            if (leader.IsOpen && parts[index].Response is { ErrorCode: ErrorCode.InvalidShareSessionEpoch })
+            {
+                // A broker of version 0.10.0 requires the exact epoch.
+                parts[index] = PartFor(broker, leader.NextEpoch);
+                await call.SendAsync([parts[index]]);
+            }
+
+            leader.OnResponse(parts[index].Response is { ErrorCode: ErrorCode.None });
+        }
+
+        return Merge(parts);
+
+        Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse> PartFor(NodeId broker, int epoch)
+        {
+            var part = call.PartFor(broker);
+            (part.Request.Topics, part.Request.ShareSessionEpoch) = ([.. topics[broker]], epoch);
+            return part;
+        }
     }
 
     private static ShareAcknowledgeResponse Merge(List<Part<ShareAcknowledgeRequest, ShareAcknowledgeResponse>> parts)

@@ -9,11 +9,15 @@ namespace LogCluster.KafkaApi.Gateway;
 /// </summary>
 internal sealed class SplitShareSession
 {
-    /// <summary>The session limit per connection. Standard clients use one session.</summary>
+    /// <summary>
+    /// The session limit per connection. Standard clients use one session. A further session evicts the least recently used one, which
+    /// another connection may have closed.
+    /// </summary>
     private const int SessionsMax = 8;
 
     private readonly SortedDictionary<NodeId, LeaderSession> _leaders = [];
     private int _nextEpoch;
+    private long _usedAt;
 
     /// <summary>The existing partitions that the client consumes.</summary>
     public SortedSet<TopicIdPartition> Partitions { get; } = [];
@@ -22,14 +26,14 @@ internal sealed class SplitShareSession
     public IEnumerable<NodeId> Brokers => _leaders.Where(one => one.Value.IsOpen).Select(one => one.Key);
 
     /// <summary>
-    /// Opens, advances or closes a session. Errors: SHARE_SESSION_LIMIT_REACHED, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
+    /// Opens, advances or closes a session. Errors: SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH.
     /// </summary>
     public static (ErrorCode Error, SplitShareSession? Session) Begin(GatewayClient client, (string?, string?) member, int epoch)
     {
         if (epoch == ShareSessions.OpenEpoch)
         {
             if (client.Shares.Count >= SessionsMax && !client.Shares.ContainsKey(member))
-                return (ErrorCode.ShareSessionLimitReached, null);
+                client.Shares.Remove(client.Shares.MinBy(one => one.Value._usedAt).Key);
             client.Shares[member] = new();
             client.Links.HasShareSession = true;
         }
@@ -41,6 +45,7 @@ internal sealed class SplitShareSession
         else if (session.IsStale(epoch))
             return (ErrorCode.InvalidShareSessionEpoch, null);
         session._nextEpoch = After(epoch);
+        session._usedAt = client.Node.Time.GetTimestamp();
         return (ErrorCode.None, session);
     }
 
