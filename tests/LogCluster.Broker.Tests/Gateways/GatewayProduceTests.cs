@@ -77,7 +77,7 @@ public sealed class GatewayProduceTests
                 cluster.CutGatewayFrom(3);
                 var startedAt = cluster.World.Now;
                 while ((await client.CallAsync(ProduceTo(2, 'a'), 12)).Errors() is not [ErrorCode.None])
-                    await cluster.PassAsync(0.01);
+                    await cluster.PassAsync(0.002);
                 Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 0, 2);
                 Assert.True(Read("rejected.batches") > 0);
                 Assert.InRange(Read("failed.requests", "2"), 1, Read("forwarded.requests", "2") - 1);
@@ -90,6 +90,59 @@ public sealed class GatewayProduceTests
 
         long Read(string name, string broker = "") => meters.Read($"logcluster.gateway.{name}", broker);
     }
+
+    [Theory]
+    [InlineData(true, 1, 10)]
+    [InlineData(false, 15, 60)]
+    public void New_batches_pass_soon_after_a_failure_but_a_client_backlog_does_not(bool isNew, int rejectedMin, int rejectedMax) =>
+        Run(
+            async (cluster, client) =>
+            {
+                cluster.CutGatewayFrom(2);
+                // The longest run of rejections counts, because a slow frame looks like a backoff and ends a run early.
+                var (run, longestRun) = (0, 0);
+                for (var i = 0; i < 200; i++)
+                {
+                    var batch = Batches.At(isNew ? (long)cluster.World.Now.TotalMilliseconds : i, "a");
+                    var outcome = (await client.CallAsync(ProduceTo(2, batch), 12)).Responses[0].PartitionResponses[0];
+                    run = outcome.ErrorMessage!.Contains("earlier batch", StringComparison.Ordinal) ? run + 1 : 0;
+                    longestRun = Math.Max(longestRun, run);
+                    await cluster.PassAsync(0.02);
+                }
+
+                Assert.InRange(longestRun, rejectedMin, rejectedMax);
+            }
+        );
+
+    [Fact]
+    public void A_retry_after_a_short_backoff_is_forwarded()
+    {
+        using var meters = new NodeMeters();
+        Run(
+            cluster => cluster.Meters[1] = meters,
+            async (cluster, client) =>
+            {
+                cluster.CutGatewayFrom(2);
+                await client.CallAsync(ProduceTo(2, 'a'), 12);
+                cluster.CutGatewayFrom(3);
+                do await cluster.PassAsync(0.02);
+                while ((await client.CallAsync(ProduceTo(2, 'a'), 12)).Errors() is not [ErrorCode.None]);
+                Assert.Equal(0, meters.Read("logcluster.gateway.rejected.batches", ""));
+            }
+        );
+    }
+
+    [Fact]
+    public void A_corrupt_batch_does_not_fail_the_next_batch() =>
+        Run(
+            async (_, client) =>
+            {
+                var corrupt = Batches.Of("a");
+                corrupt[^1] ^= 1;
+                Assert.Contains(ErrorCode.CorruptMessage, (await client.CallAsync(ProduceAll(corrupt), 12)).Errors());
+                Assert.Equal(new ErrorCode[3], (await client.CallAsync(ProduceAll(Batches.Of("b")), 12)).Errors());
+            }
+        );
 
     private static (string Log, int Attempts) LogAfterStall(GatewayFailpoints failpoints) => LogAfter(failpoints, TimeSpan.FromSeconds(5));
 
@@ -145,9 +198,11 @@ public sealed class GatewayProduceTests
         return string.Concat(failed);
     }
 
-    private static ProduceRequest ProduceTo(int leader, char value)
+    private static ProduceRequest ProduceTo(int leader, char value) => ProduceTo(leader, Batches.Of($"{value}"));
+
+    private static ProduceRequest ProduceTo(int leader, byte[] batch)
     {
-        var request = ProduceAll(Batches.Of($"{value}"), acks: 1);
+        var request = ProduceAll(batch, acks: 1);
         request.TopicData[0].PartitionData.RemoveAll(one => one.Index != leader - 1);
         return request;
     }

@@ -57,8 +57,10 @@ internal static class ProduceRoute
         foreach (var (id, header, ticket) in batches)
         {
             Invariant.Check(errors.TryGetValue(id, out var error));
+            // A leader that rejects a corrupt batch accepts the next batch on a direct connection too.
+            var hasFailed = error.IsRetriable() && error != ErrorCode.CorruptMessage;
             if (ticket is not null)
-                call.Gateway.Barrier.CompleteAsync(ticket.Value, hasFailed: error.IsRetriable()).OnFailure(call.Node.Report);
+                call.Gateway.Barrier.CompleteAsync(ticket.Value, hasFailed).OnFailure(call.Node.Report);
             else if (error == ErrorCode.None)
                 call.Gateway.Order.OnWritten(id, header);
         }
@@ -86,7 +88,9 @@ internal static class ProduceRoute
                     continue;
                 var id = new TopicIdPartition(known.Id, data.Index);
                 var destination = new BatchOrder.Destination(part.Link, placed.LeaderEpoch);
-                RetryBarrier.Ticket? ticket = header.HasProducerId ? null : call.Gateway.Barrier.Admit(id, destination);
+                RetryBarrier.Ticket? ticket = header.HasProducerId
+                    ? null
+                    : call.Gateway.Barrier.Admit(id, header.BaseTimestampMs, destination);
                 var isAdmitted = ticket?.IsAdmitted ?? call.Gateway.Order.Admit(id, header, destination);
                 batches.Add(new(id, header, ticket));
                 if (!isAdmitted && call.Node.Failpoints.RejectsQueuedBatches)

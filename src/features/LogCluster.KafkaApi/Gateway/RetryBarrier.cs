@@ -10,6 +10,8 @@ namespace LogCluster.KafkaApi.Gateway;
 /// <remarks>
 /// These batches have no sequence numbers, so the barrier recognizes the retry by the client's backoff: all errors have been sent, and no
 /// batch has arrived for a while. Only time spent waiting for the client counts, so a backlog in the socket does not look like a backoff.
+/// A client that does not retry never backs off. Its batches pass once it has had time to see the failure and has no backlog.
+/// Record timestamps reveal a backlog in the client's own buffers: its batches are older on arrival than usual.
 /// </remarks>
 internal sealed class RetryBarrier(Connection connection, TimeProvider time)
 {
@@ -19,7 +21,13 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
     /// <summary>The pause that identifies a retry: half of the clients' default <c>retry.backoff.ms</c>.</summary>
     private static readonly TimeSpan BackoffMin = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>The waiting time after which the barrier opens for a client that never backs off.</summary>
+    /// <summary>The pause that identifies a retry which also repeats the timestamp of the first failed batch.</summary>
+    private static readonly TimeSpan RepeatBackoffMin = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>The time for an error to reach the client. A client that still sends new batches afterwards is not retrying.</summary>
+    private static readonly TimeSpan RoundTripMax = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The waiting time after which the barrier opens for a client that neither backs off nor sends recent batches.</summary>
     private static readonly TimeSpan WaitMax = TimeSpan.FromSeconds(1);
 
     /// <summary>The time that a backlog has to drain before the connection is closed to discard it.</summary>
@@ -29,6 +37,9 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
     private readonly Lock _lock = new();
     private readonly Dictionary<TopicIdPartition, Pipeline> _pipelines = [];
 
+    /// <summary>The lowest age of any batch on arrival, which includes the client's clock offset and linger time.</summary>
+    private double _ageMsMin = double.MaxValue;
+
     /// <summary>
     /// Whether a lasting backlog hides the retry. The connection must then forward no further batch and close, which makes the client
     /// resend all unacknowledged batches in order.
@@ -36,18 +47,23 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
     public bool MustDisconnect { get; private set; }
 
     /// <summary>Registers a batch and decides whether it may be forwarded. The caller must complete the ticket either way.</summary>
-    public Ticket Admit(TopicIdPartition id, BatchOrder.Destination destination)
+    public Ticket Admit(TopicIdPartition id, long baseTimestampMs, BatchOrder.Destination destination)
     {
         lock (_lock)
         {
-            if (!_pipelines.TryGetValue(id, out var pipeline) || MayReopen(pipeline))
-                _pipelines[id] = pipeline = new(id, destination);
+            var ageMs = (double)time.GetUtcNow().ToUnixTimeMilliseconds() - baseTimestampMs;
+            _ageMsMin = Math.Min(_ageMsMin, ageMs);
+            var isRecent = ageMs - _ageMsMin < BackoffMin.TotalMilliseconds;
+            if (!_pipelines.TryGetValue(id, out var pipeline) || MayReopen(pipeline, baseTimestampMs, isRecent))
+                _pipelines[id] = pipeline = new(id, destination) { BeganRecent = isRecent || pipeline?.BeganRecent == true };
             MustDisconnect |= pipeline.Drained is { } drained && time.GetElapsedTime(drained.Timestamp) >= ClosedMax;
             // Batches that are still in flight to the former leader may fail.
             pipeline.IsClosed |= destination != pipeline.Destination;
+            var extendsWait = !pipeline.IsClosed || !isRecent;
             pipeline.PendingCount++;
+            pipeline.HadBacklog |= pipeline.PendingCount > InFlightMax;
             pipeline.ForwardedCount += pipeline.IsClosed ? 0 : 1;
-            return new(pipeline, !pipeline.IsClosed, connection.RequestCount);
+            return new(pipeline, !pipeline.IsClosed, extendsWait, baseTimestampMs, connection.RequestCount);
         }
     }
 
@@ -64,12 +80,16 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
 
         lock (_lock)
         {
+            if (hasFailed)
+                pipeline.FailedTimestampMs = Math.Min(pipeline.FailedTimestampMs, ticket.TimestampMs);
             pipeline.PendingCount--;
             pipeline.ForwardedCount -= ticket.IsAdmitted ? 1 : 0;
             Invariant.Check(pipeline.ForwardedCount >= 0 && pipeline.ForwardedCount <= pipeline.PendingCount);
             if (pipeline.IsClosed)
             {
                 pipeline.LastResponse = _waited.Elapsed;
+                if (ticket.ExtendsWait)
+                    pipeline.RoundTripStart = pipeline.LastResponse;
                 if (pipeline.ForwardedCount == 0)
                     pipeline.Drained ??= (pipeline.LastResponse, time.GetTimestamp());
             }
@@ -80,15 +100,23 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
         }
     }
 
-    private bool MayReopen(Pipeline pipeline) =>
-        pipeline.Drained is { } drained
-        && (
-            (pipeline.PendingCount == 0 && _waited.Elapsed - pipeline.LastResponse >= BackoffMin)
-            || (pipeline.PendingCount <= InFlightMax && _waited.Elapsed - drained.Waited >= WaitMax)
-        );
+    private bool MayReopen(Pipeline pipeline, long timestampMs, bool isRecent)
+    {
+        if (pipeline.Drained is not { } drained)
+            return false;
+        var waited = _waited.Elapsed;
+        // An overloaded client also pauses in the middle of its backlog.
+        var isBacklog = pipeline.HadBacklog && !isRecent && timestampMs > pipeline.FailedTimestampMs;
+        var isRepeat = pipeline is { BeganRecent: true, HadBacklog: false } && timestampMs == pipeline.FailedTimestampMs;
+        var hasBackedOff = !isBacklog && waited - pipeline.LastResponse >= (isRepeat ? RepeatBackoffMin : BackoffMin);
+        var skipsRetry = isRecent && waited - pipeline.RoundTripStart >= RoundTripMax;
+        return (pipeline.PendingCount == 0 && (hasBackedOff || skipsRetry))
+            || (pipeline.PendingCount <= InFlightMax && waited - drained.Waited >= WaitMax);
+    }
 
     /// <summary>The registration of one batch.</summary>
-    public readonly record struct Ticket(Pipeline Pipeline, bool IsAdmitted, long EarlierRequestCount);
+    /// <param name="ExtendsWait">Whether the client needs another round trip to see this batch fail.</param>
+    public readonly record struct Ticket(Pipeline Pipeline, bool IsAdmitted, bool ExtendsWait, long TimestampMs, long EarlierRequestCount);
 
     /// <summary>Consecutive batches of one partition to one destination. Guarded by the barrier's lock.</summary>
     public sealed record Pipeline(TopicIdPartition Id, BatchOrder.Destination Destination)
@@ -104,6 +132,18 @@ internal sealed class RetryBarrier(Connection connection, TimeProvider time)
 
         /// <summary>The connection's waiting time at the latest response.</summary>
         public TimeSpan LastResponse { get; set; }
+
+        /// <summary>The connection's waiting time at the latest response to a forwarded, queued or retried batch.</summary>
+        public TimeSpan RoundTripStart { get; set; }
+
+        /// <summary>The lowest base timestamp of the failed batches, which the retry repeats.</summary>
+        public long FailedTimestampMs { get; set; } = long.MaxValue;
+
+        /// <summary>Whether the first batch was recent on its first attempt, so that timestamps tell the batches apart.</summary>
+        public bool BeganRecent { get; init; }
+
+        /// <summary>Whether more than <see cref="InFlightMax"/> batches have been pending at once.</summary>
+        public bool HadBacklog { get; set; }
 
         /// <summary>When the last forwarded batch of a closed pipeline completed; null until then.</summary>
         public (TimeSpan Waited, long Timestamp)? Drained { get; set; }
