@@ -2,7 +2,6 @@ using System.Diagnostics;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Admin.Nodes;
-using LogCluster.Rules;
 
 namespace LogCluster.Wording;
 

@@ -6,7 +6,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Broker.Tests.Authorization;

@@ -3,7 +3,6 @@ using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 

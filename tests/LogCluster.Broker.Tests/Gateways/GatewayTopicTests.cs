@@ -1,4 +1,3 @@
-using LogCluster.Broker.Tests.Support;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;

@@ -1,4 +1,3 @@
-using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Nodes;
 
 namespace LogCluster.Interop.Upgrades;

@@ -1,7 +1,6 @@
 using System.Globalization;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Rules;
 
 namespace LogCluster.Admin.Health;
 
@@ -58,7 +57,7 @@ internal static class InternalTopicChecks
             return [];
         if (partitionCount > 1)
             return [new Finding.SchemasPartitioned(partitionCount)];
-        var policy = (await admin.Configs.ReadTopicsAsync([RegistryCall.Topic], PolicyKey)).FirstOrDefault().Value?.Trim();
+        var policy = await admin.Configs.ReadTopicsAsync([RegistryCall.Topic], PolicyKey) is [var setting] ? setting.Value?.Trim() : null;
         return policy is null or "compact" ? [] : [new Finding.NotCompacted(RegistryCall.Topic, policy)];
     }
 }

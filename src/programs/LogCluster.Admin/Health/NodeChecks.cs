@@ -1,5 +1,4 @@
 using LogCluster.Admin.Connections;
-using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Health;
