@@ -23,20 +23,20 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
     {
         foreach (var action in Enum.GetValues<BackupAction>())
             table.Add(RpcCalls.Of(action)!, (request, context) => RunAsync(context, () => service().ServeAsync(action, request, context)));
-        AddStep(RpcCalls.ReadGroupOffsets, request => Coordinators.ReadPositionsAsync(request.Shard));
+        AddStep(RpcCalls.ReadGroupOffsets, request => Coordinators.ReadGroupOffsetsAsync(request.Shard));
         AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
         AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
-        AddStep(RpcCalls.MarkStates, request => Marks.MarkStatesAsync(request));
-        AddStep(RpcCalls.MarkEnds, request => Marks.MarkEndsAsync(request));
-        AddStep(RpcCalls.CopyPack, request => PackWriter.CopyAsync(Node, request));
-        AddStep(RpcCalls.FillLog, request => new LogRestorer(Node, request).FillAsync());
+        AddStep(RpcCalls.CaptureStateOffsets, request => Marks.CaptureStateOffsetsAsync(request));
+        AddStep(RpcCalls.CaptureEndOffsets, request => Marks.CaptureEndOffsetsAsync(request));
+        AddStep(RpcCalls.UploadPack, request => PackWriter.CopyAsync(Node, request));
+        AddStep(RpcCalls.AppendRestoredBatches, request => new LogRestorer(Node, request).FillAsync());
         AddStep(RpcCalls.FinishLog, request => new LogRestorer(Node, request).FinishAsync());
-        AddCommand(RpcCalls.ReleaseLogs, request => Marks.ReleaseAsync(request));
-        AddCommand(RpcCalls.RestoreGroupOffsets, request => Coordinators.WritePositionsAsync(request.Positions));
-        AddCommand(RpcCalls.RestoreShareState, request => Coordinators.WriteShareAsync(request.Share));
-        AddCommand(RpcCalls.CreateShareGroup, request => Coordinators.CreateShareGroupAsync(request.Shares));
-        AddCommand(RpcCalls.SkipProducerIds, request => Coordinators.SkipProducerIdsAsync(request.FirstIdMin));
-        AddCommand(RpcCalls.RestoreSchemas, request => Coordinators.WriteSchemasAsync(request));
+        AddStepWithoutResult(RpcCalls.UpdateBackedUpOffsets, request => Marks.ReleaseAsync(request));
+        AddStepWithoutResult(RpcCalls.RestoreGroupOffsets, request => Coordinators.WritePositionsAsync(request.Positions));
+        AddStepWithoutResult(RpcCalls.RestoreShareState, request => Coordinators.WriteShareAsync(request.Share));
+        AddStepWithoutResult(RpcCalls.CreateShareGroup, request => Coordinators.CreateShareGroupAsync(request.Shares));
+        AddStepWithoutResult(RpcCalls.SkipProducerIds, request => Coordinators.SkipProducerIdsAsync(request.FirstIdMin));
+        AddStepWithoutResult(RpcCalls.RestoreSchemas, request => Coordinators.WriteSchemasAsync(request));
     }
 
     private void AddStep<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, Task<TResponse>> step)
@@ -44,7 +44,7 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         where TResponse : class, IMessage<TResponse> =>
         table.Add(call, (request, context) => RunAsync<TResponse>(context, async () => await step(request)));
 
-    private void AddCommand<TRequest>(RpcCall<TRequest, EmptyMessage> call, Func<TRequest, Task> step)
+    private void AddStepWithoutResult<TRequest>(RpcCall<TRequest, EmptyMessage> call, Func<TRequest, Task> step)
         where TRequest : class, IMessage<TRequest> => AddStep(call, async request =>
         {
             await step(request);

@@ -25,8 +25,8 @@ public sealed class BackupService
     private readonly BackupStatus _status;
 
     /// <summary>Creates the service without starting its loops.</summary>
-    /// <param name="openRouter">Opens connections to the other brokers, with a timeout. The caller closes them.</param>
-    public BackupService(BackupContext node, Authorizer authorizer, RpcTable handlers, Func<TimeSpan, LeaderRouter> openRouter)
+    /// <param name="openRouter">Opens connections to the other brokers. The caller closes them.</param>
+    public BackupService(BackupContext node, Authorizer authorizer, RpcTable handlers, Func<LeaderRouter> openRouter)
     {
         (_node, _authorizer) = (node, authorizer);
         var steps = new StepSender(node, handlers, openRouter);
@@ -75,7 +75,7 @@ public sealed class BackupService
             case BackupAction.Stop:
                 await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.Prefix + "url", ""));
                 return "stopped the backup";
-            case BackupAction.CopyNow:
+            case BackupAction.BackUpNow:
                 _backups.Wake(
                     _node.Address.Length > 0
                         ? request.Topics

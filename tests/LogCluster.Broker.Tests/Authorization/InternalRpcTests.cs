@@ -29,7 +29,7 @@ public sealed class InternalRpcTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Every_call_denies_an_unauthorized_user(bool isFinalized)
+    public void Every_call_denies_an_unauthorized_user(bool usesEnvelope)
     {
         using var cluster = TestCluster.Unstarted(1, [.. Open, AmqpNodes.Listener, RegistryCalls.On]);
         var meters = cluster.Meters[1] = new();
@@ -38,7 +38,7 @@ public sealed class InternalRpcTests
         cluster.Run(1, async broker =>
         {
             await broker.RegisterAsync(1, Secret, "'int'");
-            Assert.True(await CallAsync(new(broker, isFinalized), RpcCalls.ReadAmqp) is { Response: HttpReply { Status: 200 } });
+            Assert.True(await CallAsync(new(broker, usesEnvelope), RpcCalls.ReadAmqp) is { Response: HttpReply { Status: 200 } });
             Resource[] all = [Resource.Cluster, Resource.Topic("*"), Resource.Group("*")];
             await broker.AddAclsAsync([.. all.Select(resource => Allow(AclOperation.All, resource, "admin"))]);
             await cluster.Delay(TimeSpan.FromSeconds(5));
@@ -47,9 +47,9 @@ public sealed class InternalRpcTests
             foreach (var row in Rows)
             {
                 var count = meters.Read("logcluster.request.duration", row.Name);
-                var client = new TestRpc(row.Id == RpcId.RestoreMetadata ? controller : broker, isFinalized);
+                var client = new TestRpc(row.Id == RpcId.RestoreMetadata ? controller : broker, usesEnvelope);
                 var result = await (Task<RpcResult<IMessage>>)CallAsync(client, (dynamic)row);
-                Assert.True(IsDenied(row, result, isFinalized), $"{row.Name}: {result} {(result.Response as HttpReply)?.Status}");
+                Assert.True(IsDenied(row, result, usesEnvelope), $"{row.Name}: {result} {(result.Response as HttpReply)?.Status}");
                 Assert.Equal((row.Name, count + 1), (row.Name, meters.Read("logcluster.request.duration", row.Name)));
             }
 
@@ -69,7 +69,7 @@ public sealed class InternalRpcTests
             var client = new TestRpc(connection);
             var oversized = new HttpCall { Body = new byte[RpcCalls.ChangeAmqp.RequestBytesMax] };
             Assert.Equal(ErrorCode.MessageTooLarge, (await client.CallAsync(RpcCalls.ChangeAmqp, oversized)).Code);
-            Assert.Equal(ErrorCode.InvalidRequest, (await client.CallAsync(Untyped(RpcId.CopyPack), new())).Code);
+            Assert.Equal(ErrorCode.InvalidRequest, (await client.CallAsync(Untyped(RpcId.UploadPack), new())).Code);
             Assert.Equal(ErrorCode.UnsupportedVersion, (await client.CallAsync(Untyped((RpcId)127), new())).Code);
         });
 
@@ -79,11 +79,11 @@ public sealed class InternalRpcTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void A_cluster_is_backed_up_and_restored_before_and_after_it_is_finalized(bool isFinalized)
+    public void A_cluster_is_backed_up_and_restored_before_and_after_it_is_finalized(bool usesEnvelope)
     {
         string[] queues = ["a", "b", "c", "d"];
         using var source = BackedUpCluster.WithBackup(3);
-        if (!isFinalized)
+        if (!usesEnvelope)
             TestRpc.UndoFinalize(source);
         source.RunAmqp(1, async channel =>
         {
@@ -102,7 +102,7 @@ public sealed class InternalRpcTests
         target.World.RunFor(TimeSpan.FromSeconds(10));
         target.Start(1);
         Assert.NotEqual(1, target.ActiveController());
-        if (!isFinalized)
+        if (!usesEnvelope)
             TestRpc.UndoFinalize(target);
         target.RunAmqp(1, async channel =>
         {
@@ -118,7 +118,7 @@ public sealed class InternalRpcTests
         await CheckAsync(RpcCalls.LoadQueues, new() { GroupId = "g", Partitions = [1, 2] });
         await CheckAsync(RpcCalls.RestoreSchemas, new() { Offset = 3, Records = [new() { Key = new byte[1], Value = new byte[2] }] });
         await CheckAsync(RpcCalls.RestoreGroupOffsets, new() { Positions = [new() { Group = "g", Offset = 4 }] });
-        await CheckAsync(RpcCalls.ReleaseLogs, new() { Logs = [new() { Partition = 5, CopiedOffset = 6 }] });
+        await CheckAsync(RpcCalls.UpdateBackedUpOffsets, new() { Logs = [new() { Partition = 5, CopiedOffset = 6 }] });
         await CheckAsync(RpcCalls.SkipProducerIds, new() { FirstIdMin = 7 });
 
         static async Task CheckAsync<TRequest>(RpcCall<TRequest, EmptyMessage> row, TRequest request)
@@ -127,15 +127,15 @@ public sealed class InternalRpcTests
     }
 
     /// <summary>Several legacy responses have no error field, so a denial only leaves them empty.</summary>
-    private static bool IsDenied(RpcCall row, RpcResult<IMessage> result, bool isFinalized) =>
+    private static bool IsDenied(RpcCall row, RpcResult<IMessage> result, bool usesEnvelope) =>
         result switch
         {
             { Code: ErrorCode.ClusterAuthorizationFailed or ErrorCode.TopicAuthorizationFailed } => true,
             // The management API hides a queue that the user may not see.
             { Response: HttpReply reply } => reply.Status is 401 or 403
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
-            { Response: AmqpFrameResponse frame } => !frame.IsAccepted,
-            _ when isFinalized => false,
+            { Response: LinkFrameResponse frame } => !frame.IsAccepted,
+            _ when usesEnvelope => false,
             { Response: DescribeExchangeResponse exchange } => exchange.Partitions is [{ ErrorCode: ErrorCode.TopicAuthorizationFailed }],
             { Response: ControllerSoftwareList { Controllers: [] } or StrandedClientList { Clients: [] } } => true,
             { Code: ErrorCode.UnsupportedVersion } => row.Id == RpcId.DescribeTraffic,
@@ -155,7 +155,7 @@ public sealed class InternalRpcTests
             RpcId.ChangeAmqp => Http("DELETE", $"queues/%2F/{Secret}"),
             RpcId.CallRegistry => Http("POST", $"/subjects/{Secret}/versions", """{"schema":"\"long\""}"""),
             RpcId.DeleteFromRegistry or RpcId.ForwardToRegistry => Http("DELETE", $"/subjects/{Secret}"),
-            RpcId.SendAmqpFrame => new AmqpFrameRequest { Frame = new byte[1] },
+            RpcId.SendLinkFrame => new LinkFrameRequest { Frame = new byte[1] },
             RpcId.RestoreMetadata => new RestoreMetadataRequest { Records = [new byte[1]] },
             _ => new TRequest(),
         };
@@ -173,9 +173,9 @@ public sealed class InternalRpcTests
     }
 
     /// <summary>A client of a cluster that is not finalized, which checks the request that a node would decode.</summary>
-    private sealed class LegacyLoopback(RpcCall row, IMessage expected) : RpcClient(isFinalized: false)
+    private sealed class LegacyLoopback(RpcCall row, IMessage expected) : RpcClient(usesEnvelope: false)
     {
-        public override Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+        protected override Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,
             short version,
             TimeSpan timeout,

@@ -76,7 +76,7 @@ internal static class BackedUpCluster
     /// <summary>Returns the time of a point that has everything up to now.</summary>
     public static async Task<long> BackUpAsync(this TestCluster cluster, params string[] again)
     {
-        var status = (await cluster.OperateAsync(BackupAction.CopyNow, new() { Topics = [.. again] })).Status!;
+        var status = (await cluster.OperateAsync(BackupAction.BackUpNow, new() { Topics = [.. again] })).Status!;
         for (var askedMs = status.WallClockMs; status.CompleteMs < askedMs; status = await cluster.StatusAsync())
         {
             Assert.True(

@@ -6,7 +6,7 @@ using LogCluster.Rules;
 namespace LogCluster.Broker.Tests.Support;
 
 /// <summary>Sends internal calls over a test connection: in the envelope if finalized, otherwise in the fields of 0.10.0.</summary>
-internal sealed class TestRpc(TestConnection connection, bool isFinalized = true) : RpcClient(isFinalized)
+internal sealed class TestRpc(TestConnection connection, bool usesEnvelope = true) : RpcClient(usesEnvelope)
 {
     /// <summary>Lowers the feature level, as in a cluster that was upgraded from 0.10.0 and is not finalized yet.</summary>
     public static void UndoFinalize(TestCluster cluster) => cluster.Run(1, async admin =>
@@ -22,7 +22,7 @@ internal sealed class TestRpc(TestConnection connection, bool isFinalized = true
             await cluster.Delay(TimeSpan.FromSeconds(1));
         });
 
-    public override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+    protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> carrier,
         short version,
         TimeSpan timeout,

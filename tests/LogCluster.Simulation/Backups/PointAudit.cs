@@ -16,7 +16,7 @@ internal sealed class PointAudit(ClusterWorkload workload, BackupLedger ledger) 
     {
         for (; ; await Delay(Random.Next(1_000)))
         {
-            await OperateAsync(BackupAction.CopyNow);
+            await OperateAsync(BackupAction.BackUpNow);
             foreach (var (key, bytes) in World.Bucket.Objects)
             {
                 if (key.Contains("/points/", StringComparison.Ordinal) && _seen.Add(key))

@@ -24,7 +24,7 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
             {
                 var next = NextOf(extents, reached);
                 var endOffset = Math.Clamp(
-                    (await SendAsync(topic, saved, RpcCalls.FillLog, next)).LogEndOffset,
+                    (await SendAsync(topic, saved, RpcCalls.AppendRestoredBatches, next)).LogEndOffset,
                     saved.StartOffset,
                     saved.EndOffset
                 );

@@ -124,18 +124,18 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
         var logs =
             from topic in point.Topics
             from saved in topic.Partitions
-            select new ReleaseLogsRequest.CopiedLog
+            select new BackedUpOffsetsRequest.CopiedLog
             {
                 TopicId = topic.Id,
                 Partition = saved.Index,
                 CopiedOffset = saved.CopiedOffset,
             };
-        var request = new ReleaseLogsRequest { Logs = [.. logs] };
+        var request = new BackedUpOffsetsRequest { Logs = [.. logs] };
         return node.LiveBrokers.ForEachAsync(StepSender.StepsAtOnce, async broker =>
         {
             try
             {
-                await steps.SendAsync(broker, RpcCalls.ReleaseLogs, request);
+                await steps.SendAsync(broker, RpcCalls.UpdateBackedUpOffsets, request);
             }
             catch (IOException)
             {

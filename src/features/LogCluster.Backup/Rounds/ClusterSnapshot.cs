@@ -14,7 +14,8 @@ namespace LogCluster.Backup.Rounds;
 /// 3. ends       of all logs, also of topics that were created meanwhile
 /// 4. leaders    the controller confirms that none of those that responded was replaced
 /// </code>
-/// Work is stored as done only after its results are committed. So the results of all that step 1 reads are below the marks of step 3.
+/// Consumers commit offsets only after their output is committed. The end offsets of step 3 therefore include the output for every offset
+/// that step 1 has read.
 /// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
 /// </summary>
 internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, RestorePoint previous)
@@ -33,7 +34,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         if ((await AwaitMarkersAsync(first))[SystemTopic.Offsets.Name].FirstOrDefault() is { } problem)
             throw new IOException(problem);
         FollowTopics(first);
-        await MarkAsync(first, RpcCalls.MarkStates);
+        await MarkAsync(first, RpcCalls.CaptureStateOffsets);
         await ReadProgressAsync(first);
         _point.Definitions = (await Definitions.ReadAsync(node)).Encode();
 
@@ -44,9 +45,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         _point.Topics.RemoveAll(topic =>
             second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
         );
-        await MarkAsync(second, RpcCalls.MarkEnds);
+        await MarkAsync(second, RpcCalls.CaptureEndOffsets);
         // A schema is registered before its first record, so its mark must come after those of the records.
-        await MarkAsync(second, RpcCalls.MarkEnds, only: RegistryCall.Topic);
+        await MarkAsync(second, RpcCalls.CaptureEndOffsets, only: RegistryCall.Topic);
         var last = await node.FetchImageAsync();
         if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
             throw new IOException($"{RegistryCall.Topic} has just been created");
@@ -66,7 +67,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         return (_point, second);
     }
 
-    private static MarkLogsRequest.TopicMarks MarksOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
+    private static CaptureOffsetsRequest.TopicMarks MarksOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
         new()
         {
             Name = topic.Name,
@@ -129,9 +130,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         }
     }
 
-    private Task MarkAsync(MetadataImage image, RpcCall<MarkLogsRequest, MarkLogsResponse> call, string? only = null)
+    private Task MarkAsync(MetadataImage image, RpcCall<CaptureOffsetsRequest, CaptureOffsetsResponse> call, string? only = null)
     {
-        Invariant.Check(_hasProgress == (call == RpcCalls.MarkEnds));
+        Invariant.Check(_hasProgress == (call == RpcCalls.CaptureEndOffsets));
         var byLeader =
             from topic in _point.Topics
             where topic.Problem.Length == 0 && (only is null || topic.Name == only)
@@ -149,16 +150,16 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         });
     }
 
-    private async Task<List<MarkLogsResponse.TopicResult>> TryMarkAsync(
+    private async Task<List<CaptureOffsetsResponse.TopicResult>> TryMarkAsync(
         NodeId leader,
-        RpcCall<MarkLogsRequest, MarkLogsResponse> call,
-        List<MarkLogsRequest.TopicMarks> topics
+        RpcCall<CaptureOffsetsRequest, CaptureOffsetsResponse> call,
+        List<CaptureOffsetsRequest.TopicMarks> topics
     )
     {
         try
         {
             return leader == NodeId.None
-                ? topics.ConvertAll(topic => new MarkLogsResponse.TopicResult
+                ? topics.ConvertAll(topic => new CaptureOffsetsResponse.TopicResult
                 {
                     Problem = $"{topic.Name}-{topic.Partitions[0].Index} has no leader",
                 })
@@ -166,7 +167,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         }
         catch (IOException e)
         {
-            return topics.ConvertAll(_ => new MarkLogsResponse.TopicResult { Problem = e.Message });
+            return topics.ConvertAll(_ => new CaptureOffsetsResponse.TopicResult { Problem = e.Message });
         }
     }
 }

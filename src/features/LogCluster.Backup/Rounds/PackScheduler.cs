@@ -82,7 +82,7 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
 
     private async Task CopyAsync(NodeId leader, Upload upload)
     {
-        var request = new CopyPackRequest
+        var request = new UploadPackRequest
         {
             Address = epoch.Address,
             BackupId = epoch.Archive.Id,
@@ -92,7 +92,7 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
             TopicId = upload.Topic.Id,
             Partitions = upload.Partitions,
         };
-        var copied = await steps.SendAsync(leader, RpcCalls.CopyPack, request);
+        var copied = await steps.SendAsync(leader, RpcCalls.UploadPack, request);
         if (copied.Extents.FindLast(extent => extent.LengthBytes > 0) is { } last)
             await epoch.Archive.ConfirmAsync(copied.TopicId, last);
         lock (upload.Topic.Extents)

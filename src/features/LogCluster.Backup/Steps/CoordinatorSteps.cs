@@ -14,7 +14,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
     private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
-    public async Task<SavedOffsetList> ReadPositionsAsync(int shard)
+    public async Task<SavedOffsetList> ReadGroupOffsetsAsync(int shard)
     {
         var positions = await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(SystemTopic.Offsets, shard);
         return new()

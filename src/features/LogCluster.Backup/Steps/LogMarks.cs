@@ -31,7 +31,8 @@ internal sealed class LogMarks(BackupContext node)
         && (compacted, replica.Leadership.Epoch.Value) != (saved.CompactedOffset, saved.LeaderEpoch);
 
     /// <summary>Records the state offset of each log, selects the offset to copy from, and protects those records from retention.</summary>
-    public Task<MarkLogsResponse> MarkStatesAsync(MarkLogsRequest request) => ForEachAsync(request, async (led, saved) =>
+    public Task<CaptureOffsetsResponse> CaptureStateOffsetsAsync(CaptureOffsetsRequest request) =>
+        ForEachAsync(request, async (led, saved) =>
         {
             // The state of an exchange needs no record below an earlier log start offset.
             var startOffset = led.Log.LogStartOffset;
@@ -48,14 +49,14 @@ internal sealed class LogMarks(BackupContext node)
         });
 
     /// <summary>Records the high watermark of each log as the end offset of the restore point.</summary>
-    public Task<MarkLogsResponse> MarkEndsAsync(MarkLogsRequest request) => ForEachAsync(request, async (led, saved) =>
+    public Task<CaptureOffsetsResponse> CaptureEndOffsetsAsync(CaptureOffsetsRequest request) => ForEachAsync(request, async (led, saved) =>
         {
             SetEnd(saved, led.Log, await FindHighWatermarkAsync(led));
             await node.Failpoints.AfterEndMark(led.TopicPartition);
         });
 
     /// <summary>Allows the replicas on this broker to remove the records that a written restore point contains.</summary>
-    public Task ReleaseAsync(ReleaseLogsRequest request)
+    public Task ReleaseAsync(BackedUpOffsetsRequest request)
     {
         foreach (var log in request.Logs)
         {
@@ -125,9 +126,9 @@ internal sealed class LogMarks(BackupContext node)
         ?? throw new IOException($"the new leader of {led.TopicPartition} waits for its replicas");
 
     /// <summary>Marks each requested partition. A failure affects only its topic.</summary>
-    private async Task<MarkLogsResponse> ForEachAsync(MarkLogsRequest request, Func<Partition, SavedPartition, Task> mark)
+    private async Task<CaptureOffsetsResponse> ForEachAsync(CaptureOffsetsRequest request, Func<Partition, SavedPartition, Task> mark)
     {
-        var response = new MarkLogsResponse();
+        var response = new CaptureOffsetsResponse();
         foreach (var topic in request.Topics)
         {
             response.Topics.Add(new() { Partitions = topic.Partitions });

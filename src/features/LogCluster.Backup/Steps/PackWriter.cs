@@ -17,9 +17,9 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     private int _length;
 
     /// <summary>Uploads one pack, and returns the offset range that it contains for each partition.</summary>
-    public static async Task<CopyPackResponse> CopyAsync(BackupContext node, CopyPackRequest request)
+    public static async Task<UploadPackResponse> CopyAsync(BackupContext node, UploadPackRequest request)
     {
-        var response = new CopyPackResponse { TopicId = request.TopicId, Partitions = request.Partitions };
+        var response = new UploadPackResponse { TopicId = request.TopicId, Partitions = request.Partitions };
         var budget = node.Runtime.Budgets.Backup;
         await budget.AcquireAsync(request.BytesMax, cancellation: CancellationToken.None);
         using var writer = new PackWriter(node, new(request.BytesMax, budget));

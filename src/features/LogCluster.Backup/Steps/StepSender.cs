@@ -10,8 +10,8 @@ namespace LogCluster.Backup.Steps;
 /// <see cref="InvalidDataException"/> for a permanent one. Each running step has its own connection, because responses are ordered.
 /// Thread-safe.
 /// </summary>
-/// <param name="openRouter">Gets the timeout. The node closes its routers.</param>
-internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSpan, LeaderRouter> openRouter)
+/// <param name="openRouter">Opens connections to the other brokers. The node closes them.</param>
+internal sealed class StepSender(BackupContext node, RpcTable local, Func<LeaderRouter> openRouter)
 {
     /// <summary>The number of concurrent steps per broker, which hides object store latency.</summary>
     public const int StepsAtOnce = 4;
@@ -49,7 +49,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSp
         where TResponse : class, IMessage<TResponse>
     {
         if (!node.IsCoordinator)
-            throw new IOException("another broker has taken over");
+            throw new IOException($"broker {node.Self} is no longer the backup coordinator");
         var result = await (broker == node.Self ? local.CallLocalAsync(call, request) : CallRemoteAsync(broker, call, request));
         if (result.IsSuccess)
             return result.Response;
@@ -74,7 +74,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSp
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse>
     {
-        var router = TakeRouter(broker, call.Timeout);
+        var router = TakeRouter(broker);
         try
         {
             return await router.RpcTo(broker).CallAsync(call, request);
@@ -90,12 +90,12 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<TimeSp
         }
     }
 
-    private LeaderRouter TakeRouter(NodeId broker, TimeSpan timeout)
+    private LeaderRouter TakeRouter(NodeId broker)
     {
         lock (_idle)
         {
             var idle = _idle.FindLast(one => one.Broker == broker);
-            return _idle.Remove(idle) ? idle.Router : openRouter(timeout);
+            return _idle.Remove(idle) ? idle.Router : openRouter();
         }
     }
 }

@@ -163,7 +163,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     {
         using var bytes = new WireWriter();
         VersionPrefix.Write(bytes, frame, version: 0);
-        var request = new AmqpFrameRequest { Frame = bytes.WrittenMemory };
+        var request = new LinkFrameRequest { Frame = bytes.WrittenMemory };
         var deadlineMs = node.MonotonicMs + RetryMsMax;
         while (node.MonotonicMs < deadlineMs && frame.Generation == Volatile.Read(ref _generation) && !node.IsStopped)
         {
@@ -171,7 +171,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
             {
                 if (!await RunsLogClusterAsync())
                     return false;
-                return await router.RpcTo(peer).CallAsync(RpcCalls.SendAmqpFrame, request) is { Response.IsAccepted: true };
+                return await router.RpcTo(peer).CallAsync(RpcCalls.SendLinkFrame, request) is { Response.IsAccepted: true };
             }
             catch (IOException)
             {

@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Protocol.Rpc;
 
@@ -28,22 +27,11 @@ internal static class LegacyFields
         ("its dead letters have lost a right", WaitCode.PermissionDenied),
     ];
 
-    /// <summary>Sends the Kafka request that <see cref="WriteRequest"/> has returned for a call.</summary>
-    public static Task<RpcResult<IMessage>> SendAsync(RpcClient client, RpcCall call, IRequest request) =>
-        request switch
-        {
-            ReadShareGroupStateSummaryRequest carrier => client.SendAsync(carrier, 1, call.Timeout, reply => ReadResponse(call.Id, reply)),
-            DescribeClusterRequest carrier => client.SendAsync(carrier, 0, call.Timeout, reply => ReadResponse(call.Id, reply)),
-            DescribeProducersRequest carrier => client.SendAsync(carrier, 0, call.Timeout, ReadResponse),
-            AllocateProducerIdsRequest carrier => client.SendAsync(carrier, 0, call.Timeout, ReadResponse),
-            _ => throw new ArgumentException("The request has no legacy fields.", nameof(request)),
-        };
-
     /// <summary>Returns the call in the legacy fields of a request; null without one.</summary>
     public static RpcId? FindCall(IRequest carrier) =>
         carrier switch
         {
-            ReadShareGroupStateSummaryRequest { AmqpFrame.IsEmpty: false } => RpcId.SendAmqpFrame,
+            ReadShareGroupStateSummaryRequest { AmqpFrame.IsEmpty: false } => RpcId.SendLinkFrame,
             ReadShareGroupStateSummaryRequest { LoadsQueues: true, Topics: [_] } => RpcId.LoadQueues,
             ReadShareGroupStateSummaryRequest { VerifiesQueues: true, Topics: [_] } => RpcId.VerifyQueues,
             DescribeProducersRequest { PendingMax: >= 0, Topics: [_] } => RpcId.DescribeExchange,
@@ -75,7 +63,7 @@ internal static class LegacyFields
             DescribeClusterRequest request => WriteClusterResponse(id, request, result),
             DescribeProducersRequest request => WriteExchangeResponse(request.Topics[0], result),
             AllocateProducerIdsRequest => new AllocateProducerIdsResponse { ErrorCode = result.Code },
-            _ => new ReadShareGroupStateSummaryResponse { TookAmqpFrame = result.Response is AmqpFrameResponse { IsAccepted: true } },
+            _ => new ReadShareGroupStateSummaryResponse { TookAmqpFrame = result.Response is LinkFrameResponse { IsAccepted: true } },
         };
 
     /// <summary>Recovers the code and the topic of a wait reason from its text, which is all that 0.10.0 reports.</summary>
@@ -95,7 +83,7 @@ internal static class LegacyFields
     public static IRequest? WriteRequest(RpcId id, IMessage request, long metadataOffset) =>
         request switch
         {
-            AmqpFrameRequest amqp => new ReadShareGroupStateSummaryRequest { AmqpFrame = amqp.Frame },
+            LinkFrameRequest amqp => new ReadShareGroupStateSummaryRequest { AmqpFrame = amqp.Frame },
             QueuePartitions queues => new ReadShareGroupStateSummaryRequest
             {
                 GroupId = queues.GroupId,
@@ -156,7 +144,7 @@ internal static class LegacyFields
     private static IMessage? ReadFields(RpcId id, IRequest carrier) =>
         carrier switch
         {
-            ReadShareGroupStateSummaryRequest amqp when id == RpcId.SendAmqpFrame => new AmqpFrameRequest { Frame = amqp.AmqpFrame },
+            ReadShareGroupStateSummaryRequest amqp when id == RpcId.SendLinkFrame => new LinkFrameRequest { Frame = amqp.AmqpFrame },
             ReadShareGroupStateSummaryRequest { Topics: [var topic] } queues => new QueuePartitions
             {
                 GroupId = queues.GroupId,
@@ -250,7 +238,7 @@ internal static class LegacyFields
         return new() { Topics = [new() { Name = topic.Name, Partitions = partitions }] };
     }
 
-    private static RpcResult<IMessage> ReadResponse(RpcId id, DescribeClusterResponse fields)
+    public static RpcResult<IMessage> ReadResponse(RpcId id, DescribeClusterResponse fields)
     {
         if (LegacyBackupSteps.Contains(id))
             return LegacyBackupSteps.ReadResponse(id, fields.Backup.ToArray());
@@ -284,10 +272,10 @@ internal static class LegacyFields
             : RpcClient.ResultOf(response);
     }
 
-    private static RpcResult<IMessage> ReadResponse(RpcId id, ReadShareGroupStateSummaryResponse fields) =>
-        new(id == RpcId.SendAmqpFrame ? new AmqpFrameResponse { IsAccepted = fields.TookAmqpFrame } : new EmptyMessage());
+    public static RpcResult<IMessage> ReadResponse(RpcId id, ReadShareGroupStateSummaryResponse fields) =>
+        new(id == RpcId.SendLinkFrame ? new LinkFrameResponse { IsAccepted = fields.TookAmqpFrame } : new EmptyMessage());
 
-    private static RpcResult<IMessage> ReadResponse(DescribeProducersResponse fields)
+    public static RpcResult<IMessage> ReadResponse(DescribeProducersResponse fields)
     {
         var reports = fields
             .Topics[0]
@@ -302,234 +290,10 @@ internal static class LegacyFields
     }
 
     /// <summary>Reads the result of RestoreMetadata. A controller that ignores the records allocates producer ids instead.</summary>
-    private static RpcResult<IMessage> ReadResponse(AllocateProducerIdsResponse fields) =>
+    public static RpcResult<IMessage> ReadResponse(AllocateProducerIdsResponse fields) =>
         fields.ErrorCode != ErrorCode.None
             ? new Fault(fields.ErrorCode, null)
             : RpcClient.ResultOf(fields.ProducerIdLen > 0 ? null : new EmptyMessage());
 
     private static bool IsRegistry(RpcId id) => id is RpcId.CallRegistry or RpcId.DeleteFromRegistry or RpcId.ForwardToRegistry;
-}
-
-/// <summary>
-/// The part of <see cref="LegacyFields"/> for backup steps. In 0.10.0 they all share one message, and a partly filled
-/// <see cref="RestorePoint"/> is both argument and result.
-/// </summary>
-file static class LegacyBackupSteps
-{
-    /// <summary>The calls by <see cref="BackupStep.Kind"/>.</summary>
-    private static readonly RpcId[] Kinds =
-    [
-        RpcId.ReadGroupOffsets,
-        RpcId.ReadShareStates,
-        RpcId.AwaitMarkers,
-        RpcId.MarkStates,
-        RpcId.MarkEnds,
-        RpcId.CopyPack,
-        RpcId.ReleaseLogs,
-        RpcId.FillLog,
-        RpcId.FinishLog,
-        RpcId.RestoreGroupOffsets,
-        RpcId.RestoreShareState,
-        RpcId.CreateShareGroup,
-        RpcId.SkipProducerIds,
-        RpcId.RestoreSchemas,
-    ];
-
-    public static bool Contains(RpcId id) => Array.IndexOf(Kinds, id) >= 0;
-
-    public static RpcId? FindCall(byte kind) => kind < Kinds.Length ? Kinds[kind] : null;
-
-    public static byte[] WriteRequest(RpcId id, IMessage request, long metadataOffset)
-    {
-        BackupStep step = request switch
-        {
-            ShardRequest shard => new() { Shard = shard.Shard },
-            CopyPackRequest copy => new()
-            {
-                Address = copy.Address,
-                BackupId = copy.BackupId,
-                Pack = copy.Pack,
-                BytesMax = copy.BytesMax,
-            },
-            RestoreLogRequest log => new()
-            {
-                Address = log.Address,
-                BackupId = log.BackupId,
-                TargetId = log.TargetId,
-            },
-            RestoreSchemasRequest schemas => new()
-            {
-                SchemasOffset = schemas.Offset,
-                Schemas = schemas.Records.ConvertAll(one => new BackupStep.SchemaRecord { Key = one.Key, Value = one.Value }),
-            },
-            _ => new(),
-        };
-        (step.Kind, step.MetadataOffset) = ((sbyte)Array.IndexOf(Kinds, id), metadataOffset);
-        step.Excerpt = VersionPrefix.Encode(PointOf(request));
-        return VersionPrefix.Encode(step);
-    }
-
-    public static (IMessage? Request, long MetadataOffset) ReadRequest(RpcId id, ReadOnlyMemory<byte> bytes)
-    {
-        if (VersionPrefix.Decode<BackupStep>(bytes) is not { } step || VersionPrefix.Decode<RestorePoint>(step.Excerpt) is not { } point)
-            return default;
-        IMessage? request = id switch
-        {
-            RpcId.ReadGroupOffsets or RpcId.ReadShareStates or RpcId.AwaitMarkers => new ShardRequest { Shard = step.Shard },
-            RpcId.MarkStates or RpcId.MarkEnds => new MarkLogsRequest
-            {
-                Topics = point.Topics.ConvertAll(one => new MarkLogsRequest.TopicMarks
-                {
-                    Name = one.Name,
-                    Id = one.Id,
-                    Partitions = one.Partitions,
-                }),
-            },
-            RpcId.CopyPack when point.Topics is [var topic] => new CopyPackRequest
-            {
-                Address = step.Address,
-                BackupId = step.BackupId,
-                Pack = step.Pack,
-                BytesMax = step.BytesMax,
-                Topic = topic.Name,
-                TopicId = topic.Id,
-                Partitions = topic.Partitions,
-            },
-            RpcId.ReleaseLogs => new ReleaseLogsRequest
-            {
-                Logs =
-                [
-                    .. from topic in point.Topics
-                    from saved in topic.Partitions
-                    select new ReleaseLogsRequest.CopiedLog
-                    {
-                        TopicId = topic.Id,
-                        Partition = saved.Index,
-                        CopiedOffset = saved.CopiedOffset,
-                    },
-                ],
-            },
-            RpcId.FillLog or RpcId.FinishLog when point.Topics is [{ Partitions: [var partition] } topic] => new RestoreLogRequest
-            {
-                Address = step.Address,
-                BackupId = step.BackupId,
-                SourceId = topic.Id,
-                TargetId = step.TargetId,
-                Partition = partition,
-                Extents = topic.Extents,
-            },
-            RpcId.RestoreGroupOffsets => new SavedOffsetList { Positions = point.Positions },
-            RpcId.RestoreShareState when point.Shares is [var share] => new RestoreShareStateRequest { Share = share },
-            RpcId.CreateShareGroup => new SavedShareList { Shares = point.Shares },
-            RpcId.SkipProducerIds => new SkipProducerIdsRequest { FirstIdMin = point.NextProducerId },
-            RpcId.RestoreSchemas => new RestoreSchemasRequest
-            {
-                Offset = step.SchemasOffset,
-                Records = step.Schemas.ConvertAll(one => new RestoreSchemasRequest.SchemaRecord { Key = one.Key, Value = one.Value }),
-            },
-            _ => null,
-        };
-        return (request, step.MetadataOffset);
-    }
-
-    public static byte[] WriteResponse(RpcResult<IMessage> result) =>
-        VersionPrefix.Encode<BackupStepResult>(
-            result.IsSuccess
-                ? new() { Excerpt = VersionPrefix.Encode(PointOf(result.Response)) }
-                : new() { Problem = result.Error.Message ?? $"{result.Code}", IsDamage = result.Code == ErrorCode.InvalidRequest }
-        );
-
-    public static RpcResult<IMessage> ReadResponse(RpcId id, ReadOnlyMemory<byte> bytes)
-    {
-        var result = VersionPrefix.Decode<BackupStepResult>(bytes);
-        if (result is { Problem.Length: > 0 })
-            return new Fault(result.IsDamage ? ErrorCode.InvalidRequest : ErrorCode.KafkaStorageError, result.Problem);
-        if (result is null || VersionPrefix.Decode<RestorePoint>(result.Excerpt) is not { } point)
-            return RpcClient.Unsupported;
-        IMessage response = id switch
-        {
-            RpcId.ReadGroupOffsets => new SavedOffsetList { Positions = point.Positions },
-            RpcId.ReadShareStates => new SavedShareList { Shares = point.Shares },
-            RpcId.AwaitMarkers => new AwaitMarkersResponse
-            {
-                Topics = point.Topics.ConvertAll(one => new AwaitMarkersResponse.UnmarkedTopic { Name = one.Name, Problem = one.Problem }),
-            },
-            RpcId.MarkStates or RpcId.MarkEnds => new MarkLogsResponse
-            {
-                Topics = point.Topics.ConvertAll(one => new MarkLogsResponse.TopicResult
-                {
-                    Problem = one.Problem,
-                    Partitions = one.Partitions,
-                }),
-            },
-            RpcId.CopyPack => new CopyPackResponse
-            {
-                TopicId = point.Topics[0].Id,
-                Partitions = point.Topics[0].Partitions,
-                Extents = point.Topics[0].Extents,
-            },
-            RpcId.FillLog or RpcId.FinishLog => new RestoreLogResponse { LogEndOffset = point.Topics[0].Partitions[0].CopiedOffset },
-            _ => new EmptyMessage(),
-        };
-        return new(response);
-    }
-
-    /// <summary>Returns the partly filled restore point for a request or a response.</summary>
-    private static RestorePoint PointOf(IMessage message) =>
-        message switch
-        {
-            SavedOffsetList offsets => new() { Positions = offsets.Positions },
-            SavedShareList shares => new() { Shares = shares.Shares },
-            RestoreShareStateRequest state => new() { Shares = [state.Share] },
-            SkipProducerIdsRequest skip => new() { NextProducerId = skip.FirstIdMin },
-            _ => new() { Topics = TopicsOf(message) },
-        };
-
-    private static List<SavedTopic> TopicsOf(IMessage message) =>
-        message switch
-        {
-            AwaitMarkersResponse markers => markers.Topics.ConvertAll(one => new SavedTopic { Name = one.Name, Problem = one.Problem }),
-            MarkLogsRequest marks => marks.Topics.ConvertAll(one => new SavedTopic
-            {
-                Name = one.Name,
-                Id = one.Id,
-                Partitions = one.Partitions,
-            }),
-            MarkLogsResponse marks => marks.Topics.ConvertAll(one => new SavedTopic { Problem = one.Problem, Partitions = one.Partitions }),
-            CopyPackRequest copy =>
-            [
-                new()
-                {
-                    Name = copy.Topic,
-                    Id = copy.TopicId,
-                    Partitions = copy.Partitions,
-                },
-            ],
-            CopyPackResponse copy =>
-            [
-                new()
-                {
-                    Id = copy.TopicId,
-                    Partitions = copy.Partitions,
-                    Extents = copy.Extents,
-                },
-            ],
-            ReleaseLogsRequest release =>
-            [
-                .. from log in release.Logs
-                group new SavedPartition { Index = log.Partition, CopiedOffset = log.CopiedOffset } by log.TopicId into topic
-                select new SavedTopic { Id = topic.Key, Partitions = [.. topic] },
-            ],
-            RestoreLogRequest log =>
-            [
-                new()
-                {
-                    Id = log.SourceId,
-                    Partitions = [log.Partition],
-                    Extents = log.Extents,
-                },
-            ],
-            RestoreLogResponse log => [new() { Partitions = [new() { CopiedOffset = log.LogEndOffset }] }],
-            _ => [],
-        };
 }

@@ -11,7 +11,7 @@ namespace LogCluster.Protocol.Rpc;
 public static class RpcCalls
 {
     /// <summary>The default timeout of a tool. A tool with another timeout scales the timeouts of its calls accordingly.</summary>
-    public const int ToolSeconds = 30;
+    public const int AdminTimeoutSeconds = 30;
 
     private const int StepSeconds = 8;
 
@@ -21,7 +21,7 @@ public static class RpcCalls
     /// <summary>Fits a few strings of the maximum length.</summary>
     private const int SmallBytes = 256 << 10;
 
-    private const int RestBytes = RegistryCall.BodyBytesMax + SmallBytes;
+    private const int HttpRequestBytesMax = RegistryCall.BodyBytesMax + SmallBytes;
 
     /// <summary>Fits a list of all partitions of a very large cluster.</summary>
     private const int BulkBytes = 100 << 20;
@@ -31,51 +31,53 @@ public static class RpcCalls
 
     // Diagnostics, for tools.
     public static RpcCall<TrafficRequest, TrafficReport> DescribeTraffic { get; } =
-        new(RpcId.DescribeTraffic, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+        new(RpcId.DescribeTraffic, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<ControllerSoftwareRequest, ControllerSoftwareList> DescribeControllers { get; } =
-        new(RpcId.DescribeControllers, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+        new(RpcId.DescribeControllers, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, StrandedClientList> ListStrandedClients { get; } =
-        new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+        new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<DescribeExchangeRequest, DescribeExchangeResponse> DescribeExchange { get; } =
-        new(RpcId.DescribeExchange, PerResource, SmallBytes, ToolSeconds, Idempotent);
+        new(RpcId.DescribeExchange, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
 
     // The RabbitMQ management API and the schema registry API.
-    public static RpcCall<HttpCall, HttpReply> ReadAmqp { get; } = new(RpcId.ReadAmqp, PerResource, SmallBytes, ToolSeconds, Idempotent);
-    public static RpcCall<HttpCall, HttpReply> ChangeAmqp { get; } = new(RpcId.ChangeAmqp, PerResource, RestBytes, ToolSeconds, Never);
+    public static RpcCall<HttpCall, HttpReply> ReadAmqp { get; } =
+        new(RpcId.ReadAmqp, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<HttpCall, HttpReply> ChangeAmqp { get; } =
+        new(RpcId.ChangeAmqp, PerResource, HttpRequestBytesMax, AdminTimeoutSeconds, Never);
     public static RpcCall<HttpCall, HttpReply> CallRegistry { get; } =
-        new(RpcId.CallRegistry, PerResource, RestBytes, ToolSeconds, Idempotent);
+        new(RpcId.CallRegistry, PerResource, HttpRequestBytesMax, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<HttpCall, HttpReply> DeleteFromRegistry { get; } =
-        new(RpcId.DeleteFromRegistry, PerResource, RestBytes, ToolSeconds, Never);
+        new(RpcId.DeleteFromRegistry, PerResource, HttpRequestBytesMax, AdminTimeoutSeconds, Never);
     public static RpcCall<HttpCall, HttpReply> ForwardToRegistry { get; } =
-        new(RpcId.ForwardToRegistry, ClusterAction, RestBytes, 10, Never);
+        new(RpcId.ForwardToRegistry, ClusterAction, HttpRequestBytesMax, 10, Never);
 
     // Queues, between brokers.
     public static RpcCall<QueuePartitions, EmptyMessage> LoadQueues { get; } =
         new(RpcId.LoadQueues, ClusterAction, BulkBytes, 6, Idempotent);
     public static RpcCall<QueuePartitions, EmptyMessage> VerifyQueues { get; } =
         new(RpcId.VerifyQueues, ClusterAction, BulkBytes, 6, Idempotent);
-    public static RpcCall<AmqpFrameRequest, AmqpFrameResponse> SendAmqpFrame { get; } =
-        new(RpcId.SendAmqpFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
+    public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendLinkFrame { get; } =
+        new(RpcId.SendLinkFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
 
     // Backup operations, from a tool to the backup coordinator.
     public static RpcCall<BackupRequest, BackupResponse> DescribeBackup { get; } =
-        new(RpcId.DescribeBackup, DescribeCluster, SmallBytes, ToolSeconds, Idempotent);
+        new(RpcId.DescribeBackup, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> StartBackup { get; } =
-        new(RpcId.StartBackup, AlterCluster, SmallBytes, 2 * ToolSeconds, Idempotent);
+        new(RpcId.StartBackup, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> StopBackup { get; } =
-        new(RpcId.StopBackup, AlterCluster, SmallBytes, 2 * ToolSeconds, Idempotent);
+        new(RpcId.StopBackup, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> BackUpNow { get; } =
-        new(RpcId.BackUpNow, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+        new(RpcId.BackUpNow, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> PreviewRestore { get; } =
-        new(RpcId.PreviewRestore, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+        new(RpcId.PreviewRestore, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> StartRestore { get; } =
-        new(RpcId.StartRestore, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+        new(RpcId.StartRestore, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> DescribeRestore { get; } =
-        new(RpcId.DescribeRestore, AlterCluster, SmallBytes, ToolSeconds, Idempotent);
+        new(RpcId.DescribeRestore, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> CancelRestore { get; } =
-        new(RpcId.CancelRestore, AlterCluster, SmallBytes, 2 * ToolSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> ReleaseRestore { get; } =
-        new(RpcId.ReleaseRestore, AlterCluster, BulkBytes, 2 * ToolSeconds, Idempotent);
+        new(RpcId.CancelRestore, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> ResumeRestoredTopics { get; } =
+        new(RpcId.ResumeRestoredTopics, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
 
     // Backup and restore steps, from the backup coordinator to a broker.
     public static RpcCall<ShardRequest, SavedOffsetList> ReadGroupOffsets { get; } =
@@ -84,16 +86,16 @@ public static class RpcCalls
         new(RpcId.ReadShareStates, ClusterAction, SmallBytes, StepSeconds, Idempotent);
     public static RpcCall<ShardRequest, AwaitMarkersResponse> AwaitMarkers { get; } =
         new(RpcId.AwaitMarkers, ClusterAction, SmallBytes, StepSeconds, Idempotent);
-    public static RpcCall<MarkLogsRequest, MarkLogsResponse> MarkStates { get; } =
-        new(RpcId.MarkStates, ClusterAction, BulkBytes, StepSeconds, Idempotent);
-    public static RpcCall<MarkLogsRequest, MarkLogsResponse> MarkEnds { get; } =
-        new(RpcId.MarkEnds, ClusterAction, BulkBytes, StepSeconds, Idempotent);
-    public static RpcCall<CopyPackRequest, CopyPackResponse> CopyPack { get; } =
-        new(RpcId.CopyPack, ClusterAction, BulkBytes, TransferSeconds, Never);
-    public static RpcCall<ReleaseLogsRequest, EmptyMessage> ReleaseLogs { get; } =
-        new(RpcId.ReleaseLogs, ClusterAction, BulkBytes, StepSeconds, Idempotent);
-    public static RpcCall<RestoreLogRequest, RestoreLogResponse> FillLog { get; } =
-        new(RpcId.FillLog, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
+    public static RpcCall<CaptureOffsetsRequest, CaptureOffsetsResponse> CaptureStateOffsets { get; } =
+        new(RpcId.CaptureStateOffsets, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<CaptureOffsetsRequest, CaptureOffsetsResponse> CaptureEndOffsets { get; } =
+        new(RpcId.CaptureEndOffsets, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<UploadPackRequest, UploadPackResponse> UploadPack { get; } =
+        new(RpcId.UploadPack, ClusterAction, BulkBytes, TransferSeconds, Never);
+    public static RpcCall<BackedUpOffsetsRequest, EmptyMessage> UpdateBackedUpOffsets { get; } =
+        new(RpcId.UpdateBackedUpOffsets, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<RestoreLogRequest, RestoreLogResponse> AppendRestoredBatches { get; } =
+        new(RpcId.AppendRestoredBatches, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
     public static RpcCall<RestoreLogRequest, RestoreLogResponse> FinishLog { get; } =
         new(RpcId.FinishLog, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
     public static RpcCall<SavedOffsetList, EmptyMessage> RestoreGroupOffsets { get; } =
@@ -118,12 +120,12 @@ public static class RpcCalls
             BackupAction.Describe => DescribeBackup,
             BackupAction.Start => StartBackup,
             BackupAction.Stop => StopBackup,
-            BackupAction.CopyNow => BackUpNow,
+            BackupAction.BackUpNow => BackUpNow,
             BackupAction.PreviewRestore => PreviewRestore,
             BackupAction.Restore => StartRestore,
             BackupAction.DescribeRestore => DescribeRestore,
             BackupAction.CancelRestore => CancelRestore,
-            BackupAction.Release => ReleaseRestore,
+            BackupAction.Release => ResumeRestoredTopics,
             _ => null,
         };
 }

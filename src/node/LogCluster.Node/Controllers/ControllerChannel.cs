@@ -122,7 +122,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
     private sealed class ControllerRpc(ControllerChannel channel, NodeId controller, MetadataImage image)
         : RpcClient(image.IsFinalizedAt(ReleaseLevel.V011), image.NextOffset)
     {
-        public override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,
             short version,
             TimeSpan timeout,

@@ -146,7 +146,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
     private sealed class BrokerRpc(LeaderRouter router, NodeId broker, MetadataImage image)
         : RpcClient(image.IsFinalizedAt(ReleaseLevel.V011), image.NextOffset)
     {
-        public override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,
             short version,
             TimeSpan timeout,

@@ -10,6 +10,7 @@ namespace LogCluster.Node.Rpc;
 /// <summary>
 /// Dispatches the internal calls of a listener to their handlers. It enforces the permission and the size limit of a call before it decodes
 /// the request body. Features add their handlers before the listener opens; after that the table is thread-safe.
+/// The Kafka API handlers pass internal calls here before their own authorization.
 /// </summary>
 public sealed class RpcTable(Authorizer authorizer)
 {

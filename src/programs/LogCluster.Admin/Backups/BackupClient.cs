@@ -56,7 +56,7 @@ public sealed class BackupClient(Cluster cluster)
     {
         // The time is read first, because the round may begin before the response to its request is made.
         var status = (await CallAsync(BackupAction.Describe)).Status!;
-        await CallAsync(BackupAction.CopyNow, new() { Topics = [.. copyAgain] });
+        await CallAsync(BackupAction.BackUpNow, new() { Topics = [.. copyAgain] });
         for (var (askedMs, soundAt) = (status.WallClockMs, cluster.Time.GetTimestamp()); status.CompleteMs < askedMs; )
         {
             if (ProblemOf(status) is not { } problem)
@@ -108,7 +108,7 @@ public sealed class BackupClient(Cluster cluster)
         action switch
         {
             BackupAction.Describe => "Cannot describe the backup",
-            BackupAction.Start or BackupAction.CopyNow => "Cannot back up",
+            BackupAction.Start or BackupAction.BackUpNow => "Cannot back up",
             BackupAction.Stop => "Cannot stop the backup",
             BackupAction.CancelRestore => "Cannot cancel the restore",
             BackupAction.Release => "Cannot release the topics",

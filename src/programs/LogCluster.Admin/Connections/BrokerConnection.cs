@@ -32,7 +32,7 @@ public sealed class BrokerConnection : IDisposable
         _timeout = timeout;
         _supported = new(versions.ApiKeys.ToDictionary(api => api.ApiKey));
         var level = versions.FinalizedFeatures.Find(feature => feature.Name == SupportedFeatures.Own.Name)?.MaxVersionLevel;
-        Rpc = new ToolRpc(this, isFinalized: level >= (short)ReleaseLevel.V011);
+        Rpc = new ToolRpc(this, usesEnvelope: level >= (short)ReleaseLevel.V011);
     }
 
     /// <summary>Sends internal calls to this broker.</summary>
@@ -163,9 +163,9 @@ public sealed class BrokerConnection : IDisposable
     private static ApiVersionsRequest Introduction(string name) =>
         new() { ClientSoftwareName = name, ClientSoftwareVersion = typeof(BrokerConnection).Assembly.GetName().Version!.ToString(3) };
 
-    private sealed class ToolRpc(BrokerConnection connection, bool isFinalized) : RpcClient(isFinalized)
+    private sealed class ToolRpc(BrokerConnection connection, bool usesEnvelope) : RpcClient(usesEnvelope)
     {
-        public override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
+        protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,
             short version,
             TimeSpan timeout,
@@ -174,7 +174,7 @@ public sealed class BrokerConnection : IDisposable
         {
             if (!connection.Supports(TRequest.Key))
                 return Unsupported;
-            var factor = timeout.TotalSeconds / RpcCalls.ToolSeconds;
+            var factor = timeout.TotalSeconds / RpcCalls.AdminTimeoutSeconds;
             // A connection that was opened as a probe has a shorter timeout, which a slow call must not inherit.
             using var response = await connection.SendAsync(
                 carrier,

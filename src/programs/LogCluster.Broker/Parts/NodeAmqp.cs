@@ -89,7 +89,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     {
         table.Add(RpcCalls.ReadAmqp, (call, context) => ManageForToolAsync(context.Sender.Caller, "GET", call));
         table.Add(RpcCalls.ChangeAmqp, (call, context) => ManageForToolAsync(context.Sender.Caller, call.Method, call));
-        table.Add(RpcCalls.SendAmqpFrame, request => new() { IsAccepted = _built?.Receive(request.Frame) ?? false });
+        table.Add(RpcCalls.SendLinkFrame, request => new() { IsAccepted = _built?.Receive(request.Frame) ?? false });
     }
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -144,7 +144,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     {
         var service = new QueueNode(
             _createContext!(OpenRouter("amqp-writes", NodeQueues.RequestTimeout)),
-            OpenRouter("amqp-links", RpcCalls.SendAmqpFrame.Timeout)
+            OpenRouter("amqp-links", RpcCalls.SendLinkFrame.Timeout)
         );
         if (_image is not null)
             service.Apply(_image, [.. _image.Topics.Values.Select(topic => topic.Id)]);

@@ -43,7 +43,7 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
             "logcluster.backup.age",
             () => Measure(ageMs => ageMs),
             "s",
-            "The age of the newest point of the backup that has all topics. Only the broker that directs the backup has it."
+            "Age of the latest complete restore point. Only the backup coordinator reports this metric."
         );
         node.Metrics?.Meter.CreateObservableGauge(
             "logcluster.backup.lag.limit",
@@ -93,8 +93,8 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
     private IEnumerable<Measurement<double>> Measure(Func<long, long> millisecondsOf) =>
         _service is { IsValueCreated: true, Value.AgeMs: { } ageMs } ? [new(millisecondsOf(ageMs) / 1000.0)] : [];
 
-    private LeaderRouter OpenRouter(TimeSpan timeout) =>
-        Own(new LeaderRouter(node.Self, "backup", timeout, node.Replication, node.Runtime));
+    private LeaderRouter OpenRouter() =>
+        Own(new LeaderRouter(node.Self, "backup", NodeQueues.RequestTimeout, node.Replication, node.Runtime));
 
     private T Own<T>(T connection)
         where T : IDisposable
