@@ -33,7 +33,7 @@ internal sealed class LoopDevices : Scenario
     }
 
     /// <summary>Gives the clients time to resume, so that each power failure interrupts transactions.</summary>
-    public override TimeSpan Calm(Random random) => random.Seconds(8, 12);
+    public override TimeSpan Calm(Random random) => random.Seconds(15, 20);
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random) =>
         Enumerable.Range(0, 4).Select(_ => ProcessFaults.PowerLossOfLoopDisks(cluster, random));
