@@ -1,10 +1,11 @@
+using System.Text;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Simulation.Amqp;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
-/// <summary>The simulated network makes no sender wait, so these tests use up the budgets themselves.</summary>
+/// <summary>The simulated network makes no sender wait by default, so these tests use up the budgets themselves.</summary>
 public sealed class AmqpMemoryTests
 {
     private const string ReplyQueue = "amq.rabbitmq.reply-to";
@@ -59,6 +60,38 @@ public sealed class AmqpMemoryTests
             budget.Release(allBytes);
             Assert.Equal(Large.Length, (await worker.NextAsync()).Content!.Body.Length);
             await nextInLine;
+        });
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_busy_worker_yields_the_memory_of_a_large_delivery_if_the_disk_has_room(bool hasRoom)
+    {
+        using var broker = AmqpNodes.One();
+        var body = string.Join(',', Enumerable.Range(0, 500_000));
+        broker.RunAmqp(async busy =>
+        {
+            await busy.FillAsync(await busy.DeclareAsync("scans"), body, Large);
+            var reads = new TaskCompletionSource();
+            broker.World.Links.Backpressure = bytes => bytes > body.Length ? reads.Task : null;
+            var getting = busy.GetAsync("scans");
+            await broker.Delay(Moment);
+            broker.Machine.Disk.Faults.Full = path => !hasRoom && path.Contains("spill", StringComparison.Ordinal);
+            var budget = broker.Node.Budgets!.AmqpDeliveries;
+            var othersBytes = budget.FreeBytes;
+            budget.Charge(othersBytes);
+
+            var other = (await broker.OpenAmqpAsync()).GetAsync("scans");
+            await broker.Delay(2 * Moment);
+            Assert.Equal(hasRoom, other.IsCompleted);
+
+            reads.SetResult();
+            Assert.Equal(body, Encoding.UTF8.GetString((await getting)!.Content!.Body));
+            Assert.Equal(Large.Length, (await other)!.Content!.Body.Length);
+            await broker.Delay(Moment);
+            Assert.Equal(othersBytes, budget.UsedBytes);
+            Assert.DoesNotContain(broker.Machine.Disk.ListFiles("/data"), file => file.Contains("spill", StringComparison.Ordinal));
         });
     }
 

@@ -68,7 +68,16 @@ internal sealed class SimulatedChannel(SimulatedWorld world, SimulatedContext co
         return buffer;
     }
 
-    public ValueTask SendAsync(WireWriter frame, bool hasMore = false)
+    public ValueTask SendAsync(WireWriter frame, bool hasMore = false) =>
+        world.Links.Backpressure?.Invoke(frame.TotalLength) is { } room ? SendAfterAsync(room, frame) : SendNowAsync(frame);
+
+    private async ValueTask SendAfterAsync(Task room, WireWriter frame)
+    {
+        await room;
+        await SendNowAsync(frame);
+    }
+
+    private ValueTask SendNowAsync(WireWriter frame)
     {
         using (frame)
         {

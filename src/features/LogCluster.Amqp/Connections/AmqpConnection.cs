@@ -120,7 +120,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         _session.Waits.Check();
         _session.InboundLimiter.Flush();
         _session.Output.Flush();
-        _session.OutboundLimiter.Flush(_session.Output.UnsentBytes);
+        _session.OutboundLimiter.Flush(_session.Output.MemoryBytes);
         _session.EndTurn();
         if (_isDisconnected && _isCleanedUp)
             _session.Stop();

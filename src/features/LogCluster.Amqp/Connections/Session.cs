@@ -12,7 +12,7 @@ internal sealed class Session(QueueFrontend frontend, Connection connection, Ses
 {
     public SessionParameters Terms => terms;
 
-    public SessionOutput Output { get; } = new(connection);
+    public SessionOutput Output => field ??= new(this);
 }
 
 /// <summary>The result of a handshake.</summary>

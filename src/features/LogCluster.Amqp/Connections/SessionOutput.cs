@@ -1,28 +1,40 @@
 using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
-using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>
 /// Gathers the frames of a turn, so that they leave with one system call. While the client does not read, small frames go on gathering.
 /// </summary>
-internal sealed class SessionOutput(Connection connection)
+internal sealed class SessionOutput(ClientSession session)
 {
     /// <summary>Above it, methods that would add to the output wait.</summary>
     private const int UnsentBytesMax = 4 << 20;
 
+    /// <summary>The smallest buffer that can spill. Smaller ones usually fit into the socket buffer, and avoid an extra copy.</summary>
+    private const int SpillableBytesMin = 2 << 20;
+
+    /// <summary>How long a large buffer stays in memory while other deliveries wait for memory.</summary>
+    private const int SpillAfterMs = 1_000;
+
     private static int GatheredBytesMax => Knob.Of(64 << 10);
 
+    private readonly List<SpillableOutput> _large = [];
     private WireWriter? _buffer;
     private int _sendCount;
     private bool _isShut;
 
     public WireWriter Buffer => _buffer ??= new(4_096);
 
-    public long UnsentBytes => connection.UnsentBytes + (_buffer?.Position ?? 0);
+    public long UnsentBytes => SmallBytes + (_large.Count == 0 ? 0 : _large.Sum(static output => (long)output.Length));
+
+    /// <summary>The part of <see cref="UnsentBytes"/> that has not been spilled to disk.</summary>
+    public long MemoryBytes => SmallBytes + (_large.Count == 0 ? 0 : _large.Sum(static output => (long)output.MemoryBytes));
+
+    private long SmallBytes => session.Connection.UnsentBytes + (_buffer?.Position ?? 0);
 
     public bool IsFull => UnsentBytes > UnsentBytesMax;
 
@@ -36,6 +48,12 @@ internal sealed class SessionOutput(Connection connection)
     {
         if (_sendCount == 0 || _isShut || _buffer?.Position >= GatheredBytesMax)
             _ = SendAsync();
+        foreach (var output in _large)
+        {
+            if (session.OutboundLimiter.IsMemoryAwaited && session.Node.MonotonicMs - output.QueuedMs >= SpillAfterMs)
+                output.SpillOnce();
+            session.Alarm.WakeBy(session.Node.MonotonicMs + SpillAfterMs);
+        }
     }
 
     /// <summary>Sends what it has, and drops all later frames.</summary>
@@ -56,7 +74,19 @@ internal sealed class SessionOutput(Connection connection)
         }
 
         _sendCount++;
-        await connection.PushAsync(frames);
+        if (frames.Position < SpillableBytesMin)
+            await session.Connection.PushAsync(frames);
+        else
+            await PushLargeAsync(new(frames, session));
         _sendCount--;
+    }
+
+    private async Task PushLargeAsync(SpillableOutput output)
+    {
+        var frame = new WireWriter();
+        frame.WriteRecordBytes(new(output));
+        _large.Add(output);
+        await session.Connection.PushAsync(frame);
+        _large.Remove(output);
     }
 }

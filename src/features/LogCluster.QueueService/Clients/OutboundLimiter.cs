@@ -62,6 +62,9 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     /// <summary>The maximum byte credit to grant a consumer.</summary>
     public long CreditBytes => Math.Max(_allowanceBytes / 2, _refused.Count > 0 || budget.IsExhausted ? 0 : budget.FreeBytes / CreditParts);
 
+    /// <summary>Whether any delivery is waiting for memory that this connection could release.</summary>
+    public bool IsMemoryAwaited => budget.IsExhausted;
+
     /// <summary>Whether this client has long stopped reading while it holds memory that other clients are waiting for.</summary>
     public bool IsInTheWay =>
         _unsentBytes > _allowanceBytes

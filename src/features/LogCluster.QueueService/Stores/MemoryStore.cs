@@ -160,7 +160,9 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     void IQueueObserver.OnLost(LossReason reason, long count) { }
 
     private AmqpMessage? MessageOf(OpenRecord? record) =>
-        record is null || _isClosed ? null : (record as MemoryRecord)?.Message ?? _spill.Read(record.Offset);
+        record is null || _isClosed
+            ? null
+            : (record as MemoryRecord)?.Message ?? (_spill.Read(record.Offset) is { } bytes ? new AmqpMessage(bytes) : (AmqpMessage?)null);
 
     /// <summary>
     /// Admits spilled messages to the window if fewer than the wanted number are available. Returns true if another call would admit more.
@@ -210,7 +212,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         // The heap orders only the records of the window, so a queue with priorities admits each at once.
         var isOrdered = _window.Settings.Scan.PriorityMax > 0;
         var maySpill = isOrdered ? HasRoom(0) : _memory.Budget.FreeBytes > 0;
-        if (!PrefersMemory(message) && maySpill && _spill.TryAppend(EndOffset, facts, message))
+        if (!PrefersMemory(message) && maySpill && _spill.TryAppend(EndOffset, facts, message.Bytes.Span))
         {
             if (isOrdered)
                 Admit(new(EndOffset, SourceBatch.None, facts));

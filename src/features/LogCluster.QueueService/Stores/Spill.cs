@@ -3,7 +3,6 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
-using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
@@ -12,7 +11,8 @@ namespace LogCluster.QueueService.Stores;
 
 /// <summary>
 /// The messages of one temporary queue that do not fit into memory, in files that are never flushed. A file has consecutive offsets, and is
-/// deleted when all its messages are done. Memory keeps only the position of each. Not thread-safe.
+/// deleted when all its messages are done. Memory keeps only the position of each. Large deliveries to a busy client are stored in the same
+/// way. Not thread-safe.
 /// <para>
 /// All queues of a node together leave twice as much of a disk free as they take. A user has its share of that, and a queue takes no more
 /// than it leaves of that share.
@@ -39,15 +39,15 @@ internal sealed class Spill(AmqpContext node, Principal? user)
     public long MemoryBytes => _entryCount * EntryMemoryBytes;
 
     /// <summary>Appends a message. Returns false if the queue's disk share is exhausted or the write fails.</summary>
-    public bool TryAppend(long offset, in MessageFacts facts, AmqpMessage message)
+    public bool TryAppend(long offset, in MessageFacts facts, ReadOnlySpan<byte> message)
     {
         try
         {
             var part = _parts is [.., var last] && last.EndOffset == offset && last.SizeBytes < FileBytes ? last : null;
             var directory = part?.Directory ?? node.Partitions.Directories.OnlineForPartitions.MaxBy(one => one.Capacity.UsableBytes);
-            if (directory is null || !HasRoom(directory, HeaderBytes + message.Bytes.Length))
+            if (directory is null || !HasRoom(directory, HeaderBytes + message.Length))
                 return false;
-            Write(part ?? Create(directory, offset), facts, message.Bytes.Span);
+            Write(part ?? Create(directory, offset), facts, message);
             return true;
         }
         catch (IOException)
@@ -72,14 +72,16 @@ internal sealed class Spill(AmqpContext node, Principal? user)
     }
 
     /// <summary>Reads a spilled message, or returns null if it is corrupt. Throws <see cref="IOException"/>.</summary>
-    public AmqpMessage? Read(long offset)
+    public ReadOnlyMemory<byte>? Read(long offset)
     {
         var (part, position, sizeBytes) = Find(offset);
         var entry = new byte[sizeBytes];
         var isSound =
             part.File.Read(position, entry) == sizeBytes
             && BinaryPrimitives.ReadUInt32BigEndian(entry.AsSpan(20)) == Crc32C.Compute(entry.AsSpan(HeaderBytes));
-        return isSound ? new(entry.AsMemory(HeaderBytes)) : null;
+        if (!isSound)
+            return null;
+        return entry.AsMemory(HeaderBytes);
     }
 
     /// <summary>Deletes the files whose messages are all done, also those behind an open message.</summary>

@@ -183,7 +183,8 @@ public sealed class WireWriter : IDisposable
         WriteRecordBytes(records);
     }
 
-    private void WriteRecordBytes(RecordData records)
+    /// <summary>Writes memory or a region without a length prefix. The writer takes ownership of a region.</summary>
+    public void WriteRecordBytes(RecordData records)
     {
         if (records.Region is { IsInMemory: true } held)
         {

@@ -50,7 +50,7 @@ public sealed record NodeBudgets(
     public required MemoryBudget AmqpBatches { get; init; }
 
     /// <summary>
-    /// For messages on their way to AMQP clients. When it is used up, they wait in their queues. Their frames also count as responses, of
+    /// For messages on their way to AMQP clients. When it is used up, they wait in their queues. Small frames also count as responses, of
     /// which they so leave half to Kafka's clients.
     /// </summary>
     public required MemoryBudget AmqpDeliveries { get; init; }
