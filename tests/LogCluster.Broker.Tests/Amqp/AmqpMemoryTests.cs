@@ -74,7 +74,7 @@ public sealed class AmqpMemoryTests
         {
             await busy.FillAsync(await busy.DeclareAsync("scans"), body, Large);
             var reads = new TaskCompletionSource();
-            broker.World.Links.Backpressure = bytes => bytes > body.Length ? reads.Task : null;
+            broker.World.Links.Backpressure = bytes => bytes > body.Length ? reads.Task : Task.CompletedTask;
             var getting = busy.GetAsync("scans");
             await broker.Delay(Moment);
             broker.Machine.Disk.Faults.Full = path => !hasRoom && path.Contains("spill", StringComparison.Ordinal);

@@ -25,8 +25,8 @@ public sealed class SimulatedLinks(SimulatedWorld world)
     /// <summary>Null for a healthy network.</summary>
     public LinkQuality? Quality { get; set; }
 
-    /// <summary>Returns a task for which a frame of this many bytes waits, as at a full socket buffer; null sends it at once.</summary>
-    public Func<long, Task?>? Backpressure { get; set; }
+    /// <summary>Returns a task for which a frame of this many bytes waits, as at a full socket buffer. Null for no waits.</summary>
+    public Func<long, Task>? Backpressure { get; set; }
 
     public void Block(string from, string to) => _held.TryAdd(Direction(from, to), []);
 

@@ -13,8 +13,8 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
     /// <summary>The size of one spill entry, which stays below the large object heap.</summary>
     private const int EntryBytes = 64 << 10;
 
-    /// <summary>The sender's copy buffer, which remains in memory.</summary>
-    private const int SendBufferBytes = 256 << 10;
+    /// <summary>The memory that stays charged after a spill: an estimate of the sender's copy buffer.</summary>
+    private const int SpilledMemoryBytes = 256 << 10;
 
     private readonly Lock _lock = new();
     private readonly Spill _spill = new(session.Node, session.Connection.Caller.Principal);
@@ -26,7 +26,7 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
     /// <summary>When the buffer was queued for sending, on the monotonic clock.</summary>
     public long QueuedMs { get; } = session.Node.MonotonicMs;
 
-    public int MemoryBytes => _isInMemory ? Length : SendBufferBytes;
+    public int MemoryBytes => _isInMemory ? Length : SpilledMemoryBytes;
 
     /// <summary>Moves the bytes to disk. Only the first call tries; if the disk has no room, the bytes stay in memory.</summary>
     public void SpillOnce()
