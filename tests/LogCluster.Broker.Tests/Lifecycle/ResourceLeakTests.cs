@@ -60,9 +60,10 @@ public sealed class ResourceLeakTests
         "TrafficHistory._periods",
         // A schema id must never be reused. These entries count in the memory budget for schemas.
         "StateBuilder._retired",
+        "RegistryState.<Retired>k__BackingField",
         // A deleted tiered partition leaves a marker, so that a segment whose upload finishes late is still deleted.
         "Shard._partitions",
-        "Shard._published",
+        "MaterializedView`1._published",
     ];
 
     public static TheoryData<string> KindNames => [.. Kinds.Keys];
