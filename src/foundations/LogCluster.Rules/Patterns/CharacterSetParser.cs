@@ -9,6 +9,8 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
 {
     private const int CodePointMax = 0x10FFFF;
 
+    private bool IsLiteralHyphen => reader.Rest is ['-', ']', ..] || (reader.IsPerl && reader.Rest is ['-', '\\', 'd' or 's' or 'w', ..]);
+
     public CharacterSet Parse() => reader.Skip("[") ? Brackets() : ClassEscape() ?? Folded(CharacterSet.Of(Character()));
 
     /// <summary>The next character stands for itself, as it does between <c>\Q</c> and <c>\E</c>.</summary>
@@ -27,7 +29,7 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
     private CharacterSet Range()
     {
         var first = Character();
-        var last = reader.Rest is not ['-', ']', ..] && reader.Skip("-") ? Character() : first;
+        var last = !IsLiteralHyphen && reader.Skip("-") ? Character() : first;
         return first <= last ? Folded(CharacterSet.Range(first, last)) : throw reader.Invalid();
     }
 
@@ -81,6 +83,8 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
             'r' => '\r',
             't' => '\t',
             'v' => '\v',
+            'e' when reader.IsPerl => '\e',
+            'u' when reader.IsPerl => Hexadecimal(reader.Skip("{") ? reader.ReadUntil("}") : reader.Read(4)),
             'x' => Hexadecimal(reader.Skip("{") ? reader.ReadUntil("}") : reader.Read(2)),
             _ => letter != '_' && CharacterSet.IsWordCharacter(letter) ? throw reader.Invalid() : letter,
         };

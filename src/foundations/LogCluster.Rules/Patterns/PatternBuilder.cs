@@ -14,8 +14,9 @@ internal sealed class PatternBuilder(int statesMax)
     /// <summary>Limits how deep the parser and the builder recurse.</summary>
     private const int DepthMax = 1_000;
 
-    private int _states;
     private int _depth;
+
+    public int StateCount { get; private set; }
 
     /// <summary>Reads a group, or builds a repetition, one level deeper.</summary>
     public T Nested<T>(Func<T> inner)
@@ -31,8 +32,13 @@ internal sealed class PatternBuilder(int statesMax)
 
     public PatternPart At(PatternAnchor anchor) => next => Counted(new PatternState { Anchor = anchor, Next = next });
 
+    public PatternPart Doing(PatternAction action) => next => Counted(new PatternState { Action = action, Next = next });
+
+    /// <summary>Builds a part as a separate automaton, for an action that runs a nested search.</summary>
+    public PatternPart Enclosed(PatternPart part, Func<PatternState, PatternAction> actionOf) => next => Doing(actionOf(part(new())))(next);
+
     public PatternPart AnyOf(IReadOnlyList<PatternPart> parts) =>
-        parts.Count == 1 ? parts[0] : next => parts.Select(part => part(next)).Aggregate(Fork);
+        parts.Count == 1 ? parts[0] : next => parts.Select(part => part(next)).Aggregate((first, second) => Fork(first, second));
 
     /// <summary>An empty sequence must create a state too, or <c>((){1000}){1000}</c> would escape the limit.</summary>
     public PatternPart Sequence(IReadOnlyList<PatternPart> parts) =>
@@ -41,24 +47,31 @@ internal sealed class PatternBuilder(int statesMax)
             : next => Counted(new PatternState { Next = parts.Reverse().Aggregate(next, (rest, part) => part(rest)) });
 
     /// <param name="max">Null for no limit.</param>
-    public PatternPart Repeated(PatternPart part, int min, int? max) =>
+    public PatternPart Repeated(PatternPart part, int min, int? max, bool isLazy) =>
         next =>
             Nested(() =>
             {
                 // Without a maximum, this state is the head of the loop; otherwise it only leads to next.
-                var first = Fork(null, next);
+                var first = Fork(null, next, isLazy);
                 if (max is null)
                     first.Next = part(first);
                 for (var optional = min; optional < max; optional++)
-                    first = Fork(part(first), next);
+                    first = Fork(part(first), next, isLazy);
                 for (var required = 0; required < min; required++)
                     first = part(first);
                 return first;
             });
 
-    private PatternState Fork(PatternState? next, PatternState alternative) =>
-        Counted(new PatternState { Next = next, Alternative = alternative });
+    private PatternState Fork(PatternState? next, PatternState alternative, bool isLazy = false) =>
+        Counted(
+            new PatternState
+            {
+                Next = next,
+                Alternative = alternative,
+                IsLazy = isLazy,
+            }
+        );
 
     private PatternState Counted(PatternState state) =>
-        ++_states <= statesMax ? state : throw new FormatException($"The pattern needs more than {statesMax} states.");
+        ++StateCount <= statesMax ? state : throw new FormatException($"The pattern needs more than {statesMax} states.");
 }

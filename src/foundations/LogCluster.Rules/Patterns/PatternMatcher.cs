@@ -10,9 +10,6 @@ namespace LogCluster.Rules.Patterns;
 /// </remarks>
 public sealed class PatternMatcher
 {
-    /// <summary>The longest string that the records of a group can hold.</summary>
-    private const int LengthMax = short.MaxValue;
-
     private const int SavedStatesMax = 250_000;
 
     /// <summary>Checking a word boundary takes about as long as three other steps.</summary>
@@ -38,9 +35,7 @@ public sealed class PatternMatcher
     /// <param name="stepsMax">The step limit, shared by all calls of <see cref="Matches"/>.</param>
     public PatternMatcher(string pattern, long stepsMax)
     {
-        if (pattern.Length > LengthMax)
-            throw new FormatException($"The pattern has more than {LengthMax} characters.");
-        var build = new PatternParser(pattern).Parse();
+        var build = new PatternParser(pattern, isPerl: false).Parse();
         _saved = [build(_accepting)];
         StepsLeft = stepsMax;
     }

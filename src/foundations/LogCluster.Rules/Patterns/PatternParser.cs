@@ -8,8 +8,12 @@ namespace LogCluster.Rules.Patterns;
 /// Reads the structure of a pattern: alternatives, groups, flags, repetitions and anchors. Throws <see cref="FormatException"/> for a
 /// syntax error.
 /// </summary>
-internal sealed class PatternParser(string pattern)
+/// <param name="isPerl">Whether to accept the Perl extensions to the RE2 syntax.</param>
+internal sealed class PatternParser(string pattern, bool isPerl)
 {
+    /// <summary>The longest string that the records of a group can hold.</summary>
+    private const int LengthMax = short.MaxValue;
+
     private const int RepetitionsMax = 1_000;
 
     /// <summary>The states that repetitions may add. Without them, a character of the pattern needs two at most.</summary>
@@ -17,8 +21,11 @@ internal sealed class PatternParser(string pattern)
 
     private static readonly SearchValues<char> CountCharacters = SearchValues.Create("0123456789,");
 
-    private readonly PatternReader _reader = new(pattern);
+    private readonly PatternReader _reader = new(pattern, isPerl);
     private readonly PatternBuilder _builder = new(RepeatedStatesMax + (2 * pattern.Length));
+
+    /// <summary>The names of the capturing groups so far; empty for an unnamed group.</summary>
+    private readonly List<string> _groups = [];
     private Flags _flags;
 
     [Flags]
@@ -28,12 +35,20 @@ internal sealed class PatternParser(string pattern)
         IgnoreCase = 1,
         AnchorLines = 2,
         DotMatchesNewline = 4,
+        InLookbehind = 8,
     }
+
+    /// <summary>How many positions a search must save for backreferences.</summary>
+    public int CaptureSlots { get; private set; }
+
+    public int StateCount => _builder.StateCount;
 
     private CharacterSetParser Characters => new(_reader, _flags.HasFlag(Flags.IgnoreCase));
 
     public PatternPart Parse()
     {
+        if (pattern.Length > LengthMax)
+            throw new FormatException($"The pattern has more than {LengthMax} characters.");
         var whole = Alternatives();
         return _reader.Rest.IsEmpty ? whole : throw _reader.Invalid();
     }
@@ -57,10 +72,9 @@ internal sealed class PatternParser(string pattern)
             {
                 if (parts.Count == 0 || wasRepetition)
                     throw _reader.Invalid();
-                parts[^1] = _builder.Repeated(parts[^1], min, max);
-
-                // A lazy repetition matches the same whole texts.
-                _reader.Skip("?");
+                var isPossessive = isPerl && _reader.Skip("+");
+                var repeated = _builder.Repeated(parts[^1], min, max, isLazy: !isPossessive && _reader.Skip("?"));
+                parts[^1] = isPossessive ? Atomic(repeated) : repeated;
             }
             else if (_reader.Skip(@"\Q"))
             {
@@ -75,8 +89,17 @@ internal sealed class PatternParser(string pattern)
             wasRepetition = repetition is not null;
         }
 
+        return InReadingOrder(parts);
+    }
+
+    private PatternPart InReadingOrder(List<PatternPart> parts)
+    {
+        if (_flags.HasFlag(Flags.InLookbehind))
+            parts.Reverse();
         return _builder.Sequence(parts);
     }
+
+    private PatternPart Atomic(PatternPart part) => _builder.Enclosed(part, start => new PatternAction.Atomic(start));
 
     private (int Min, int? Max)? Repetition() =>
         _reader.Skip("*") ? (0, null)
@@ -105,11 +128,39 @@ internal sealed class PatternParser(string pattern)
     /// <summary>Reads the next operand; null for <c>(?i)</c>, which only sets flags.</summary>
     private PatternPart? Operand()
     {
+        if (isPerl && PerlOperand() is { } operand)
+            return operand;
         if (_reader.Skip("("))
             return Parenthesized();
         if (_reader.Skip("."))
             return _builder.One(_flags.HasFlag(Flags.DotMatchesNewline) ? CharacterSet.Any : CharacterSet.AnyButNewline);
         return Anchor() is { } anchor ? _builder.At(anchor) : _builder.One(Characters.Parse());
+    }
+
+    private PatternPart? PerlOperand() =>
+        _reader.Skip("(?=") ? Lookaround(isBehind: false, isNegated: false)
+        : _reader.Skip("(?!") ? Lookaround(isBehind: false, isNegated: true)
+        : _reader.Skip("(?<=") ? Lookaround(isBehind: true, isNegated: false)
+        : _reader.Skip("(?<!") ? Lookaround(isBehind: true, isNegated: true)
+        : _reader.Skip("(?>") ? Atomic(GroupContent(_flags))
+        : _reader.Skip(@"\k<") ? Backreference(_groups.IndexOf(_reader.ReadUntil(">")))
+        : _reader.Rest is ['\\', >= '1' and <= '9', ..] ? Backreference(_reader.Read(2)[1] - '1')
+        : null;
+
+    private PatternPart Lookaround(bool isBehind, bool isNegated)
+    {
+        var outerFlags = _flags;
+        _flags = isBehind ? _flags | Flags.InLookbehind : _flags & ~Flags.InLookbehind;
+        return _builder.Enclosed(GroupContent(outerFlags), start => new PatternAction.Lookaround(start, isBehind, isNegated));
+    }
+
+    private PatternPart Backreference(int group)
+    {
+        if (group < 0 || group >= _groups.Count || _flags.HasFlag(Flags.InLookbehind))
+            throw _reader.Invalid();
+        CaptureSlots = Math.Max(CaptureSlots, 2 * (group + 1));
+        var comparison = _flags.HasFlag(Flags.IgnoreCase) ? StringComparison.OrdinalIgnoreCase : StringComparison.Ordinal;
+        return _builder.Doing(new PatternAction.Backreference(2 * group, comparison));
     }
 
     private PatternAnchor? Anchor()
@@ -118,7 +169,7 @@ internal sealed class PatternParser(string pattern)
         return _reader.Skip("^") ? (before, _) => before == NoCharacter || before == lineBreak
             : _reader.Skip("$") ? (_, after) => after == NoCharacter || after == lineBreak
             : _reader.Skip(@"\A") ? (before, _) => before == NoCharacter
-            : _reader.Skip(@"\z") ? (_, after) => after == NoCharacter
+            : _reader.Skip(@"\z") || (isPerl && _reader.Skip(@"\Z")) ? (_, after) => after == NoCharacter
             : _reader.Skip(@"\b") ? IsWordBoundary
             : _reader.Skip(@"\B") ? (before, after) => !IsWordBoundary(before, after)
             : null;
@@ -128,10 +179,10 @@ internal sealed class PatternParser(string pattern)
 
     private PatternPart? Parenthesized()
     {
-        var outerFlags = _flags;
+        var (outerFlags, name) = (_flags, "");
         if (_reader.Skip("?P<") || _reader.Skip("?<"))
         {
-            var name = _reader.ReadUntil(">");
+            name = _reader.ReadUntil(">");
             if (name.Length == 0 || !name.All(character => CharacterSet.IsWordCharacter(character)))
                 throw _reader.Invalid();
         }
@@ -142,10 +193,19 @@ internal sealed class PatternParser(string pattern)
                 _flags &= ~ReadFlags(mayBeEmpty: false);
             if (_reader.Skip(")"))
                 return null;
-            if (!_reader.Skip(":"))
-                throw _reader.Invalid();
+            return _reader.Skip(":") ? GroupContent(outerFlags) : throw _reader.Invalid();
         }
+        if (!isPerl)
+            return GroupContent(outerFlags);
+        var slot = 2 * _groups.Count;
+        _groups.Add(name);
+        return InReadingOrder([Capture(slot), GroupContent(outerFlags), Capture(slot + 1)]);
 
+        PatternPart Capture(int position) => _builder.Doing(new PatternAction.Capture(position));
+    }
+
+    private PatternPart GroupContent(Flags outerFlags)
+    {
         var content = _builder.Nested(Alternatives);
         _flags = outerFlags;
         return _reader.Skip(")") ? content : throw _reader.Invalid();

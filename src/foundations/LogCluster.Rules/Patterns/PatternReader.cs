@@ -3,14 +3,17 @@ using System.Text;
 namespace LogCluster.Rules.Patterns;
 
 /// <summary>A position in the text of a pattern. Throws <see cref="FormatException"/> where the text ends too early.</summary>
-internal sealed class PatternReader(string pattern)
+internal sealed class PatternReader(string pattern, bool isPerl)
 {
     private int _position;
 
     public ReadOnlySpan<char> Rest => pattern.AsSpan(_position);
 
+    /// <summary>Whether the pattern has Perl syntax, which extends that of RE2.</summary>
+    public bool IsPerl => isPerl;
+
     public FormatException Invalid() =>
-        new($"The pattern has a syntax error near character {_position}. RE2 has no lookaround and no backreferences.");
+        new($"The pattern has a syntax error near character {_position}.{(isPerl ? "" : " RE2 has no lookaround and no backreferences.")}");
 
     /// <summary>Skips the text if it comes next.</summary>
     public bool Skip(string text)

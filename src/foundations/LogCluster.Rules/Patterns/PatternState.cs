@@ -20,5 +20,26 @@ internal sealed class PatternState
 
     public PatternState? Alternative { get; init; }
 
+    public PatternAction? Action { get; init; }
+
+    /// <summary>Whether a fork prefers <see cref="Alternative"/> to <see cref="Next"/>.</summary>
+    public bool IsLazy { get; init; }
+
+    public bool IsFinal => Next is null && Alternative is null;
+
     public long LastVisitedPass { get; set; }
+}
+
+/// <summary>The Perl features that a finite automaton lacks. Only <see cref="PatternSearch"/> runs them.</summary>
+internal abstract record PatternAction
+{
+    /// <param name="Start">For a lookbehind, an automaton that reads the text from right to left.</param>
+    public sealed record Lookaround(PatternState Start, bool IsBehind, bool IsNegated) : PatternAction;
+
+    public sealed record Atomic(PatternState Start) : PatternAction;
+
+    /// <summary>Saves the current position. A group uses an even slot for its start and the next slot for its end.</summary>
+    public sealed record Capture(int Slot) : PatternAction;
+
+    public sealed record Backreference(int Slot, StringComparison Comparison) : PatternAction;
 }
