@@ -97,6 +97,31 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
         );
     }
 
+    /// <summary>
+    /// Returns whether two sources are the same schema apart from formatting, as when another registry has rewritten one of them. It does
+    /// not need their references.
+    /// </summary>
+    public bool IsEquivalentTo(SchemaSource other)
+    {
+        if ((Format, Metadata) != (other.Format, other.Metadata) || !References.ToHashSet().SetEquals(other.References))
+            return false;
+        return Text == other.Text
+            || Agree(one => Format == ProtobufFormat ? ProtoTokens.Join(one.Text) : JsonForms.ParseSchema(one.Text).Identity())
+            || Agree(one => one.Parse(_ => null, new(), isNew: false).NormalText);
+
+        bool Agree(Func<SchemaSource, string> formOf)
+        {
+            try
+            {
+                return Schema.Guard(() => formOf(this) == formOf(other));
+            }
+            catch (SchemaException)
+            {
+                return false;
+            }
+        }
+    }
+
     public bool Equals(SchemaSource? other) =>
         other is not null
         && (Format, Text, Metadata) == (other.Format, other.Text, other.Metadata)

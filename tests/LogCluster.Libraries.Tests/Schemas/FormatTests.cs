@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.SchemaFormats.Common;
+using LogCluster.SchemaFormats.Protobuf;
 
 namespace LogCluster.SchemaFormats.Tests;
 
@@ -8,6 +9,12 @@ public sealed class FormatTests
 {
     private const string MapBeforeMessages =
         "syntax='proto3'; message M { map<string,int32> a=1; message N { string s=1; } message O { int32 q=1; } }";
+
+    private const string WithOptions =
+        "import 'google/protobuf/any.proto'; import 'google/protobuf/descriptor.proto';"
+        + "message O { required int32 r=1; optional group G=4 { optional bool b=1; optional float f=2; }"
+        + "oneof k { int32 a=2; google.protobuf.Any b=3; } }"
+        + "extend google.protobuf.FileOptions { optional O o=5000; }";
 
     private const string Modern = "{'$schema':'https://json-schema.org/draft/2020-12/schema',";
     private const string Point = "{'type':'record','name':'a.P','fields':[{'name':'x','type':['null','int'],'default':null}]}";
@@ -100,7 +107,7 @@ public sealed class FormatTests
     [InlineData("AVRO", Point, "{'x':1.5}", "$.x is 1.5")]
     [InlineData("AVRO", Point, "{'y':1}", "$.y is no field")]
     [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "0.001", "0.001")]
-    [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{'n':-1}", "no uint32")]
+    [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{'n':-1}", "uint32 cannot hold")]
     [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{}", "missing")]
     [InlineData("JSON", Modern + "'allOf':[{'properties':{'a':{}}}],'unevaluatedProperties':false}", "{'a':1,'b':2}", "$.b is not allowed")]
     [InlineData(
@@ -110,6 +117,7 @@ public sealed class FormatTests
         "$[1] is beyond"
     )]
     [InlineData("JSON", "{'pattern':'^(a+)+$'}", "'aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa!'", "does not match")]
+    [InlineData("JSON", "{'pattern':'^(?!a)'}", "'a'", "does not match")]
     [InlineData("JSON", "{'$ref':'#'}", "1", "refers to itself")]
     public void A_wrong_value_is_explained(string format, string schema, string json, string reason) =>
         Refuses(reason, () => Quoted(format, schema).Encode(BytesOf(json), new()));
@@ -121,6 +129,13 @@ public sealed class FormatTests
     [InlineData("PROTOBUF", "message A {\n int32 a 1; }", "Line 2")]
     [InlineData("PROTOBUF", "message A { int32 a=1; int32 b=1; }", "twice")]
     [InlineData("PROTOBUF", "import '/etc/passwd';", "needs a reference")]
+    [InlineData("PROTOBUF", "edition='2023'; enum E { A=1; }", "must be zero")]
+    [InlineData("PROTOBUF", "edition='2023'; message A { optional int32 a=1; }", "field_presence")]
+    [InlineData("PROTOBUF", WithOptions + "option (o)={r:1 a:1 b{}};", "oneof")]
+    [InlineData("PROTOBUF", WithOptions + "option (o)={a:1};", "required field r")]
+    [InlineData("PROTOBUF", "syntax='proto3'; message A { bool a=1; bool b=2 [json_name='a']; }", "same JSON name")]
+    [InlineData("PROTOBUF", "edition='2023'; message A { bytes a=1 [features.utf8_validation=NONE]; }", "requires a string")]
+    [InlineData("PROTOBUF", "QgSAtRgB", "option number 50000")]
     [InlineData("JSON", "{'$ref':'http://127.0.0.1:1/a'}", "Nothing is fetched")]
     [InlineData("JSON", "{'type':'record'}", "no type")]
     [InlineData("XML", "<a/>", "unknown")]
@@ -218,9 +233,83 @@ public sealed class FormatTests
         Refuses("too much work", () => Quoted("JSON", "{'minimum':1}").ConflictsReading(schema, new()));
     }
 
-    private static Schema Quoted(string format, string text) => Parse(format, text.Replace('\'', '"'));
+    [Theory]
+    [InlineData("'$defs':{'a':{'properties':{'a':{}}}},'$ref':'#/$defs/a','unevaluatedProperties':false}", "{'a':1}", "{'b':1}")]
+    [InlineData("'oneOf':[{'pattern':'^(?!x)'},{'pattern':'^x1'}]}", "'x1'", "'x2'")]
+    [InlineData(@"'pattern':'^\\s[a\\s][^]$'}", @"'\u00a0\u2003\n'", "'aaa'")]
+    [InlineData("'type':'string','oneOf':[{'pattern':'('},{}],'not':{'pattern':'('},'if':{'pattern':'('},'then':false}", "'a'", "1")]
+    [InlineData("'contains':{'pattern':'('},'maxContains':1}", "['a','b']", "[]")]
+    [InlineData(
+        "'$ref':'list','$defs':{'mine':{'$dynamicAnchor':'T','type':'null'},"
+            + "'list':{'$id':'list','items':{'$dynamicRef':'#T'},'$defs':{'none':{'$dynamicAnchor':'T','not':{}}}}}}",
+        "[null]",
+        "[1]"
+    )]
+    public void Valid_JSON_is_accepted(string keywords, string valid, string invalid)
+    {
+        var schema = Quoted("JSON", Modern + keywords);
+        schema.Validate(BytesOf(valid), new());
+        Assert.Throws<SchemaException>(() => schema.Validate(BytesOf(invalid), new()));
+    }
 
-    private static byte[] BytesOf(string json) => Encoding.UTF8.GetBytes(json.Replace('\'', '"'));
+    [Fact]
+    public void A_record_costs_the_same_at_each_position_of_a_batch()
+    {
+        var (schema, first) = (Quoted("JSON", "{'pattern':'^a+$'}"), new WorkBudget());
+        schema.Validate(BytesOf("'aaa'"), first);
+        var second = first.Next(WorkBudget.RequestSteps);
+        schema.Validate(BytesOf("'aaa'"), second);
+        Assert.Equal(first.StepsSpent, second.StepsSpent);
+    }
+
+    [Fact]
+    public void Protobuf_validation_costs_nothing_for_absent_fields()
+    {
+        var schema = Quoted(
+            "PROTOBUF",
+            $"syntax='proto3'; message A {{ {string.Concat(Enumerable.Range(1, 500).Select(n => $"string f{n}={n};"))} }}"
+        );
+        schema.Validate(new byte[] { 0, 10, 1, 65 }, new(100));
+        Refuses("UTF-8", () => schema.Validate(new byte[] { 0, 10, 1, 255 }, new()));
+    }
+
+    [Theory]
+    [InlineData("message A { optional int32 a=1 [(confluent.field_meta)={params:[{key:'connect.type',value:'int16'}]}]; }", "int16")]
+    [InlineData("message A { extensions 1, 5 to 9 [verification=UNVERIFIED]; }", "5 to 9 [verification = UNVERIFIED]")]
+    [InlineData(WithOptions + "option (o)={r:1 b<[type.googleapis.com/O]{r:7}>};", "com/O\", value: \"\\010\\007")]
+    [InlineData("option (google.protobuf.FileOptions.deprecated)=true;", "deprecated = true")]
+    [InlineData(WithOptions + "option (o)={r:1 G{b:t f:INF}};", "b: true, f: inf")]
+    [InlineData("import weak 'google/type/localized_text.proto';", "import weak")]
+    [InlineData("import 'confluent/types/decimal.proto'; message A { optional confluent.type.Decimal a=1; }", "Decimal")]
+    public void Options_and_imports_survive_a_descriptor_and_normalization(string text, string part) =>
+        Assert.Contains(part, Parse("PROTOBUF", ((ProtobufSchema)Quoted("PROTOBUF", text)).Serialized).NormalText);
+
+    [Fact]
+    public void A_stored_file_keeps_options_without_a_definition() =>
+        Assert.Contains(
+            "(a).b = { c: 1 }",
+            new SchemaSource("PROTOBUF", "option (a).b={c:1};", []).Parse(_ => null, new(), isNew: false).NormalText
+        );
+
+    [Fact]
+    public void A_file_with_only_a_public_import_has_its_messages()
+    {
+        var schema = Quoted("PROTOBUF", "import public 'google/type/date.proto';");
+        Assert.Equal([0, 8, 7], schema.Encode(BytesOf("{'year':7}"), new()));
+        schema.Validate(new byte[] { 0, 8, 7 }, new());
+    }
+
+    [Fact]
+    public void The_number_of_references_is_limited() => Refuses("more than 200", () =>
+        {
+            Chain(1).Parse(reference => Chain(reference.Version + 1), new(), isNew: true);
+
+            static SchemaSource Chain(int version) => new("JSON", "{}", [new("next", "s", version)]);
+        });
+
+    internal static Schema Quoted(string format, string text) => Parse(format, text.Replace('\'', '"'));
+
+    internal static byte[] BytesOf(string json) => Encoding.UTF8.GetBytes(json.Replace('\'', '"'));
 
     private static void Refuses(string reason, Action work) => Assert.Contains(reason, Assert.ThrowsAny<SchemaException>(work).Message);
 }

@@ -100,6 +100,57 @@ public sealed class OtherLibrariesTests
         }
     }
 
+    [Fact]
+    public async Task Generated_proto_files_get_the_verdict_of_protoc()
+    {
+        const int Count = 1_500;
+        var lines = await new Tool("/usr/bin/python3", Path.Combine(Repository.Clients, "proto-verdicts.py"), $"{Count}").OutputAsync();
+        var (validCount, wrong) = (0, new List<string>());
+        foreach (var json in lines.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => JsonElement.Parse(line)))
+        {
+            var (text, error) = ($"{json.GetProperty("text")}", json.GetProperty("error").GetString());
+            var imports = json.GetProperty("imports").Members().ToDictionary(one => one.Key, one => $"{one.Value}");
+            var ours = Record.Exception(() => ParseWith(imports, "PROTOBUF", text));
+            validCount += error is null ? 1 : 0;
+            if (error is null ? ours is not null : ours is not SchemaException)
+                wrong.Add($"{error}{ours?.Message} {text}".ReplaceLineEndings(" "));
+        }
+
+        Assert.True(wrong is [], string.Join('\n', wrong));
+        Assert.InRange(100 * validCount / Count, 25, 75);
+    }
+
+    /// <summary>Omits only the cases that need a metaschema: we neither bundle the official ones nor read <c>$vocabulary</c>.</summary>
+    [RecentSuiteTheory]
+    [InlineData("draft2019-09")]
+    [InlineData("draft2020-12")]
+    public void The_official_suite_of_JSON_Schema_passes_for_recent_drafts(string draft)
+    {
+        var root = RecentSuiteTheoryAttribute.Root;
+        var remotes = Directory
+            .GetFiles($"{root}/remotes/{draft}", "*.json", SearchOption.AllDirectories)
+            .ToDictionary(file => $"http://localhost:1234/{Path.GetRelativePath($"{root}/remotes", file)}", File.ReadAllText);
+        var results = (
+            from file in Directory.GetFiles($"{root}/tests/{draft}")
+            from suite in JsonElement.Parse(File.ReadAllText(file)).EnumerateArray()
+            let json = suite.GetProperty("schema")
+            where Path.GetFileName(file) != "vocabulary.json" && !$"{json.Find("$ref")}".Contains("json-schema.org")
+            let schema = ParseWith(remotes, "JSON", json.GetRawText())
+            from test in suite.GetProperty("tests").EnumerateArray()
+            select test.GetProperty("valid").GetBoolean() == IsValid(schema, test.GetProperty("data"))
+                ? ""
+                : $"{suite.GetProperty("description")}: {test.GetProperty("description")}\n"
+        ).ToList();
+        Assert.True(results.Count > 1_000 && results.TrueForAll(string.IsNullOrEmpty), string.Concat(results));
+    }
+
+    private static Schema ParseWith(Dictionary<string, string> imports, string format, string text) =>
+        new SchemaSource(format, text, [.. imports.Keys.Select(name => new SchemaReference(name, name, 1))]).Parse(
+            reference => new(format, imports[reference.Name], []),
+            new(),
+            isNew: true
+        );
+
     private static bool IsValid(Schema schema, JsonElement value) =>
         Record.Exception(() => schema.Validate(Encoding.UTF8.GetBytes(value.GetRawText()), new())) is null;
 
@@ -128,4 +179,13 @@ public sealed class OtherLibrariesTests
         Assert.InRange(100 * pairs.Count(pair => pair.IsCompatible) / pairs.Count, 10, 90);
         return pairs;
     }
+}
+
+/// <summary>Skips a theory unless a JSON-Schema-Test-Suite with draft 2020-12 is installed. Debian 12's package ends at draft 7.</summary>
+public sealed class RecentSuiteTheoryAttribute : TheoryAttribute
+{
+    public RecentSuiteTheoryAttribute() =>
+        Skip = Directory.Exists($"{Root}/tests/draft2020-12") ? null : "Set JSON_SCHEMA_TEST_SUITE to a clone of JSON-Schema-Test-Suite.";
+
+    public static string Root => Environment.GetEnvironmentVariable("JSON_SCHEMA_TEST_SUITE") ?? "/usr/share/json-schema-test-suite";
 }

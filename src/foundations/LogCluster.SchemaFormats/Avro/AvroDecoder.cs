@@ -1,5 +1,4 @@
-using System.Globalization;
-using System.Numerics;
+using System.Buffers;
 using System.Text;
 using System.Text.Json;
 using LogCluster.SchemaFormats.Common;
@@ -11,11 +10,6 @@ namespace LogCluster.SchemaFormats.Avro;
 /// </summary>
 internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBudget workBudget)
 {
-    /// <summary>
-    /// The maximum size of a decimal shown as a number. Longer decimals are shown as bytes, because formatting takes quadratic time.
-    /// </summary>
-    public const int DecimalBytesMax = 128;
-
     /// <summary>Whether to validate only. The JSON output then omits schema text and is not buffered.</summary>
     public bool OnlyChecks { get; init; }
 
@@ -47,7 +41,7 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
                 json.WriteStringValue(ReadString());
                 break;
             case AvroKind.Bytes or AvroKind.Fixed:
-                WriteBytes(type, input.Read(type.Kind == AvroKind.Fixed ? type.SizeBytes : input.ReadZigzag()).Span);
+                WriteBytes(type, input.Read(type.Kind == AvroKind.Fixed ? type.SizeBytes : input.ReadZigzag()));
                 break;
             case AvroKind.Enum:
                 json.WriteStringValue(Paid(Choose(type.Symbols, type)));
@@ -98,7 +92,7 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
 
     private void ReadBranch(AvroType union, AvroType branch)
     {
-        if (!union.HasRivalObjects || !branch.IsObject)
+        if (OnlyChecks || !IsAmbiguous(union, branch))
         {
             Read(branch);
             return;
@@ -108,6 +102,35 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
         json.WritePropertyName(Paid(branch.Label));
         Read(branch);
         json.WriteEndObject();
+    }
+
+    /// <summary>Returns whether the next value must name its branch, because the encoder might choose another one.</summary>
+    private bool IsAmbiguous(AvroType union, AvroType branch)
+    {
+        workBudget.Spend(union.Branches.Length);
+        if (branch.IsObject)
+            return union.HasRivalObjects || (PeekOnlyMember(branch) is { } name && Array.Exists(union.Branches, one => one.Label == name));
+        if (
+            branch.Kind is AvroKind.Null or AvroKind.Boolean or AvroKind.Array
+            || union.Branches.Count(one => one.Kind != AvroKind.Null) == 1
+        )
+            return false;
+        var bare = JsonForms.Parse(JsonForms.Write(output => new AvroDecoder(new(input.Rest), output, workBudget).Read(branch)));
+        var encoded = new ArrayBufferWriter<byte>();
+        return new AvroEncoder(workBudget, isDefault: false).TryWrite(union, bare, encoded) is not null
+            || union.Branches[new ByteCursor(encoded.WrittenMemory).ReadZigzag()] != branch;
+    }
+
+    /// <summary>Returns the first member name of the next record or map, or null if it certainly has no single member.</summary>
+    private string? PeekOnlyMember(AvroType type)
+    {
+        if (type.Kind == AvroKind.Record)
+            return type.Fields is [var only] ? only.Name : null;
+        var ahead = new ByteCursor(input.Rest);
+        var count = ahead.ReadZigzag();
+        if (count < 0)
+            ahead.ReadZigzag();
+        return count is 1 or -1 ? Encoding.UTF8.GetString(ahead.Read(ahead.ReadZigzag()).Span) : null;
     }
 
     private void ReadBlocks(AvroType type)
@@ -130,24 +153,17 @@ internal sealed class AvroDecoder(ByteCursor input, Utf8JsonWriter json, WorkBud
     {
         if (type.Kind == AvroKind.Int && value != (int)value)
             throw new SchemaException($"{value} is too large for an int.");
-        if (type.UnitTicks == 0 || JsonForms.TimeOf((Int128)value * type.UnitTicks) is not { } time)
-            json.WriteNumberValue(value);
-        else if (type.Kind == AvroKind.Int)
-            json.WriteStringValue(time.ToString("yyyy-MM-dd", CultureInfo.InvariantCulture));
-        else
+        if (!OnlyChecks && type.Time is var (kind, unitNanos) && IsoTime.Format((Int128)value * unitNanos, kind) is { } time)
             json.WriteStringValue(time);
+        else
+            json.WriteNumberValue(value);
     }
 
-    private void WriteBytes(AvroType type, ReadOnlySpan<byte> bytes)
+    private void WriteBytes(AvroType type, ReadOnlyMemory<byte> bytes)
     {
-        if (OnlyChecks || type.Scale is not { } scale || bytes.Length is 0 or > DecimalBytesMax)
-        {
-            json.WriteStringValue(Encoding.Latin1.GetString(bytes));
-            return;
-        }
-
-        var unscaled = new BigInteger(bytes, isBigEndian: true);
-        var digits = Paid(BigInteger.Abs(unscaled).ToString(CultureInfo.InvariantCulture).PadLeft(scale + 1, '0'));
-        json.WriteRawValue($"{(unscaled.Sign < 0 ? "-" : "")}{digits[..^scale]}.{digits[^scale..]}".TrimEnd('.'));
+        if (OnlyChecks)
+            json.WriteNullValue();
+        else
+            AvroBytes.Write(type, bytes, json, workBudget);
     }
 }

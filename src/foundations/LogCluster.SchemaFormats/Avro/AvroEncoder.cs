@@ -1,6 +1,4 @@
 using System.Buffers;
-using System.Globalization;
-using System.Numerics;
 using System.Text;
 using System.Text.Json;
 using LogCluster.Core;
@@ -31,19 +29,19 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
                 when IntegerOf(type, value) is { } number && (type.Kind == AvroKind.Long || number == (int)number):
                 output.WriteZigzag(number);
                 return null;
-            case (AvroKind.Float, _) when value.AsReal() is { } real:
+            case (AvroKind.Float, _) when RealOf(type, value) is { } real:
                 output.WriteFixed(BitConverter.SingleToUInt32Bits((float)real), 4);
                 return null;
-            case (AvroKind.Double, _) when value.AsReal() is { } real:
+            case (AvroKind.Double, _) when RealOf(type, value) is { } real:
                 output.WriteFixed(BitConverter.DoubleToUInt64Bits(real), 8);
                 return null;
             case (AvroKind.String, JsonValueKind.String):
                 WriteSized(Encoding.UTF8.GetBytes(value.GetString()!), output);
                 return null;
-            case (AvroKind.Bytes, _) when BytesOf(type, value) is { } bytes:
+            case (AvroKind.Bytes, _) when AvroBytes.Parse(type, value, isDefault) is { } bytes:
                 WriteSized(bytes, output);
                 return null;
-            case (AvroKind.Fixed, _) when BytesOf(type, value) is { } bytes && bytes.Length == type.SizeBytes:
+            case (AvroKind.Fixed, _) when AvroBytes.Parse(type, value, isDefault) is { } bytes && bytes.Length == type.SizeBytes:
                 output.Write(bytes);
                 return null;
             case (AvroKind.Enum, JsonValueKind.String) when Array.IndexOf(type.Symbols, value.GetString()) is >= 0 and var index:
@@ -62,7 +60,8 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
         }
     }
 
-    private static string Mismatch(AvroType type, JsonElement value) => $" is {value.Shown()}, which is no {type}";
+    private static string Mismatch(AvroType type, JsonElement value) =>
+        $" is {value.Shown()}, which {type.Declaration.Find("logicalType")?.AsText() ?? type.ToString()} cannot hold exactly";
 
     private static void WriteSized(byte[] bytes, ArrayBufferWriter<byte> output)
     {
@@ -72,30 +71,17 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
 
     private long? IntegerOf(AvroType type, JsonElement value) =>
         value.ValueKind == JsonValueKind.Number && value.TryGetInt64(out var number) ? number
-        : type.UnitTicks > 0 && !isDefault ? value.AsTicks() / type.UnitTicks
+        : !isDefault
+        && type.Time is var (kind, unitNanos)
+        && IsoTime.Parse(value.AsText(), kind) is { } nanos
+        && (Int128)(long)(nanos / unitNanos) * unitNanos == nanos
+            ? (long)(nanos / unitNanos)
         : null;
 
-    private byte[]? BytesOf(AvroType type, JsonElement value)
-    {
-        if (value.AsText() is { } text)
-            return text.All(letter => letter <= byte.MaxValue) ? Encoding.Latin1.GetBytes(text) : null;
-        if (
-            isDefault
-            || type is not { Scale: { } scale, SizeBytes: <= AvroDecoder.DecimalBytesMax }
-            || value.ValueKind != JsonValueKind.Number
-            || value.SizeBytes() > 16 * AvroDecoder.DecimalBytesMax
-        )
-            return null;
-        // This fails for more digits than the scale allows, so nothing is rounded.
-        if (!BigInteger.TryParse($"{value}e{scale}", NumberStyles.Float, CultureInfo.InvariantCulture, out var unscaled))
-            return null;
-        var bytes = unscaled.ToByteArray(isBigEndian: true);
-        return
-        [
-            .. Enumerable.Repeat(unscaled.Sign < 0 ? byte.MaxValue : byte.MinValue, Math.Max(0, type.SizeBytes - bytes.Length)),
-            .. bytes,
-        ];
-    }
+    private double? RealOf(AvroType type, JsonElement value) =>
+        value.ValueKind == JsonValueKind.Number || value.AsText() is "NaN" or "Infinity" or "-Infinity"
+            ? ExactNumbers.ParseReal(value.ToString(), type.Kind == AvroKind.Float, mayRound: isDefault)
+            : null;
 
     private string? TryWriteBlock(AvroType type, List<KeyValuePair<string, JsonElement>> items, ArrayBufferWriter<byte> output)
     {
@@ -120,7 +106,7 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
             var isGiven = members.Remove(field.Name, out var given);
             if ((isGiven ? given : field.Default) is not { } value)
                 return $".{field.Name} is missing, and has no default";
-            if (TryWrite(field.Type, value, output) is { } fault)
+            if ((isGiven ? this : new(workBudget, isDefault: true)).TryWrite(field.Type, value, output) is { } fault)
                 return $".{field.Name}{fault}";
         }
 
@@ -129,14 +115,15 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
 
     private string? TryWriteUnion(AvroType union, JsonElement value, ArrayBufferWriter<byte> output)
     {
-        // A float would take any number, and lose its digits.
+        // A default belongs to the first branch that fits. Other values prefer the most specific type.
         var attempts = union
             .Branches.Index()
             .OrderBy(branch =>
                 branch.Item.Kind switch
                 {
+                    _ when isDefault => 0,
                     AvroKind.Float => 2,
-                    AvroKind.Double or AvroKind.Bytes => 1,
+                    AvroKind.Double or AvroKind.Bytes or AvroKind.Fixed => 1,
                     _ => 0,
                 }
             )

@@ -92,12 +92,21 @@ internal sealed class AvroParser(WorkBudget workBudget)
             && (type.Declaration.Find("scale")?.AsInt() ?? 0) is >= 0 and <= ScaleMax and var scale
         )
             type.Scale = scale;
-        type.UnitTicks = logical switch
+        type.Precision = type.Declaration.Find("precision")?.AsInt();
+        type.IsDecimal = logical is ("decimal" or "big-decimal", AvroKind.Bytes or AvroKind.Fixed);
+        type.IsDuration = logical is ("duration", AvroKind.Fixed) && type.SizeBytes == AvroBytes.DurationBytes;
+        type.Time = logical switch
         {
-            ("date", AvroKind.Int) => TimeSpan.TicksPerDay,
-            ("timestamp-millis", AvroKind.Long) => TimeSpan.TicksPerMillisecond,
-            ("timestamp-micros", AvroKind.Long) => TimeSpan.TicksPerMicrosecond,
-            _ => 0,
+            ("date", AvroKind.Int) => (TimeKind.Date, IsoTime.NanosPerDay),
+            ("time-millis", AvroKind.Int) => (TimeKind.TimeOfDay, 1_000_000),
+            ("time-micros", AvroKind.Long) => (TimeKind.TimeOfDay, 1_000),
+            ("timestamp-millis", AvroKind.Long) => (TimeKind.Instant, 1_000_000),
+            ("timestamp-micros", AvroKind.Long) => (TimeKind.Instant, 1_000),
+            ("timestamp-nanos", AvroKind.Long) => (TimeKind.Instant, 1),
+            ("local-timestamp-millis", AvroKind.Long) => (TimeKind.Local, 1_000_000),
+            ("local-timestamp-micros", AvroKind.Long) => (TimeKind.Local, 1_000),
+            ("local-timestamp-nanos", AvroKind.Long) => (TimeKind.Local, 1),
+            _ => null,
         };
     }
 

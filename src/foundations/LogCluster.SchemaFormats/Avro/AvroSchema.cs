@@ -17,6 +17,7 @@ internal sealed class AvroSchema : Schema
         _root = parser.Parse(JsonForms.ParseSchema(text), isNew);
         Text = Print(parser.Declared, isSorted: false, omitted: null);
         NormalText = Print(parser.Declared, isSorted: true, omitted: null);
+        ResolvedText = imports is [] ? null : Print(parser.Named, isSorted: false, omitted: null);
         // Generated classes have the targets of their references inline.
         Meaning = Print(parser.Named, isSorted: true, omitted: "avro.java.string");
 
@@ -29,6 +30,8 @@ internal sealed class AvroSchema : Schema
     public override string NormalText { get; }
 
     public override string Meaning { get; }
+
+    public override string? ResolvedText { get; }
 
     /// <summary>Whether the schema is plain "bytes", which Confluent's serializers write without a length prefix.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
@@ -51,7 +54,14 @@ internal sealed class AvroSchema : Schema
     {
         var input = new ByteCursor(payload);
         new AvroDecoder(input, json, workBudget) { OnlyChecks = onlyChecks }.Read(
-            IsRaw ? new(AvroKind.Fixed, default) { SizeBytes = payload.Length, Scale = _root.Scale } : _root
+            IsRaw
+                ? new(AvroKind.Fixed, default)
+                {
+                    SizeBytes = payload.Length,
+                    Scale = _root.Scale,
+                    IsDecimal = _root.IsDecimal,
+                }
+                : _root
         );
         if (!input.Rest.IsEmpty)
             throw new SchemaException("More bytes follow the value.");

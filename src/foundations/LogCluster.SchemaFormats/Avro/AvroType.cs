@@ -1,4 +1,5 @@
 using System.Text.Json;
+using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Avro;
 
@@ -42,8 +43,16 @@ internal sealed class AvroType(AvroKind kind, JsonElement declaration)
     /// <summary>The number of fractional digits of a decimal; null for other types.</summary>
     public int? Scale { get; set; }
 
-    /// <summary>The ticks in the unit of a date or a timestamp; 0 for other types.</summary>
-    public long UnitTicks { get; set; }
+    /// <summary>The maximum number of digits of a decimal; null if it is not declared.</summary>
+    public int? Precision { get; set; }
+
+    /// <summary>The kind and the unit of a date, time or timestamp; null for other types.</summary>
+    public (TimeKind Kind, long UnitNanos)? Time { get; set; }
+
+    public bool IsDuration { get; set; }
+
+    /// <summary>Whether the bytes encode a decimal or big-decimal number, so that a JSON string must not be taken as raw bytes.</summary>
+    public bool IsDecimal { get; set; }
 
     public static string WordOf(AvroKind kind) => kind.ToString().ToLowerInvariant();
 

@@ -91,20 +91,4 @@ public static class JsonForms
         else
             json.WriteNumberValue(value);
     }
-
-    public static double? AsReal(this JsonElement value) =>
-        value.ValueKind == JsonValueKind.Number || value.AsText() is "NaN" or "Infinity" or "-Infinity"
-            ? double.Parse(value.ToString(), CultureInfo.InvariantCulture)
-            : null;
-
-    /// <summary>Converts ticks since the Unix epoch to a UTC time. Returns null outside the years 1 to 9999.</summary>
-    public static DateTime? TimeOf(Int128 ticks) =>
-        ticks + DateTime.UnixEpoch.Ticks is var all && all >= 0 && all <= DateTime.MaxValue.Ticks ? new((long)all, DateTimeKind.Utc) : null;
-
-    /// <summary>Parses an ISO 8601 time as ticks since the Unix epoch, or returns null. The default time zone is UTC.</summary>
-    public static long? AsTicks(this JsonElement value) =>
-        value.AsText() is [_, _, _, _, '-', ..] text
-        && DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
-            ? time.UtcTicks - DateTime.UnixEpoch.Ticks
-            : null;
 }

@@ -7,8 +7,17 @@ namespace LogCluster.SchemaFormats.Common;
 /// <summary>A parsed schema with its resolved references. Immutable. Each method throws only <see cref="SchemaException"/>.</summary>
 public abstract class Schema
 {
-    /// <summary>The schema text without its original formatting, as a registry stores it.</summary>
+    /// <summary>The schema text without its original formatting.</summary>
     public abstract string Text { get; }
+
+    /// <summary>The text that a registration stores unless it normalizes.</summary>
+    public virtual string StoredText => Text;
+
+    /// <summary>The text that release 0.10.0 stored for this schema, which may lack options.</summary>
+    public virtual string LegacyText => Text;
+
+    /// <summary>The text with referenced types inline, for <c>format=resolved</c>; null if the format has no such form.</summary>
+    public virtual string? ResolvedText => null;
 
     /// <summary>The normalized text, with qualified names and a fixed order wherever order is insignificant.</summary>
     public abstract string NormalText { get; }

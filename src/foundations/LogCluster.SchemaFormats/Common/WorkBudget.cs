@@ -15,15 +15,43 @@ public sealed class WorkBudget(long steps = WorkBudget.RequestSteps)
     /// <summary>The cost of visiting one part of a schema or of a value.</summary>
     internal const int PartSteps = 20;
 
+    /// <summary>The cost of one regex step, including the memory of its backtracking.</summary>
+    private const int SearchSteps = 6;
+
     private const int DepthMax = 300;
+    private HashSet<string>? _chargedPatterns;
     private int _depth;
 
     public long StepsSpent { get; private set; }
 
     internal long StepsLeft => steps - StepsSpent;
 
-    /// <summary>The cache of patterns compiled by this task. The value is null for an unsupported pattern.</summary>
-    internal Dictionary<string, PatternMatcher?> Patterns => field ??= new(StringComparer.Ordinal);
+    /// <summary>The compiled patterns, which the tasks of one sequence share.</summary>
+    private PatternCache Patterns
+    {
+        get => field ??= new();
+        init;
+    }
+
+    /// <summary>Returns the budget for the next task of a sequence. It reuses compiled patterns, but is charged for them again.</summary>
+    public WorkBudget Next(long nextSteps) => new(nextSteps) { Patterns = Patterns.CostSteps > RequestSteps / 4 ? new() : Patterns };
+
+    /// <summary>Searches a text for a regular expression. Returns null if the pattern is unsupported.</summary>
+    internal bool? Matches(string pattern, string text)
+    {
+        Spend(1 + pattern.Length);
+        var (regex, compilationSteps) = Patterns.Compile(pattern);
+        if ((_chargedPatterns ??= new(StringComparer.Ordinal)).Add(pattern))
+            Spend(compilationSteps);
+        if (regex is null)
+            return null;
+        // A search that exceeds this limit also exceeds the budget.
+        var limit = StepsLeft / SearchSteps;
+        var left = limit;
+        var result = regex.Match(text, ref left);
+        Spend(SearchSteps * (limit - left));
+        return result == RegexResult.Match;
+    }
 
     public void Spend(long count)
     {

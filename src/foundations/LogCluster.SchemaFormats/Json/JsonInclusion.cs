@@ -83,9 +83,9 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
     /// <summary>Returns whether a value satisfies all rules, or null if an unsupported pattern was skipped.</summary>
     private bool? Allows(List<JsonRule> rules, JsonElement value)
     {
-        _validator.HasSkippedPattern = false;
+        var skipped = _validator.SkippedPatterns;
         var isValid = rules.TrueForAll(rule => _validator.FaultOf(rule, value) is null);
-        return _validator.HasSkippedPattern ? null : isValid;
+        return _validator.SkippedPatterns > skipped ? null : isValid;
     }
 
     private IEnumerable<JsonElement>? ValuesOf(List<JsonRule> rules) =>
@@ -226,9 +226,9 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
     private Conflict? CompareProperty(JsonRule reader, List<JsonRule> writer, string name, string place)
     {
         var written = RulesOf(writer, name);
-        _validator.HasSkippedPattern = false;
+        var skipped = _validator.SkippedPatterns;
         var read = _validator.RulesOf(reader, name);
-        if (_validator.HasSkippedPattern)
+        if (_validator.SkippedPatterns > skipped)
             read.AddRange([.. reader["patternProperties"].Values, .. reader["additionalProperties"].Values]);
         return First(read, rule => Compare(rule, written, place)) switch
         {

@@ -26,6 +26,12 @@ internal sealed class JsonRule
 
     public bool HasUniqueItems { get; set; }
 
+    /// <summary>The dynamic anchors of the schema resource that contains this rule. A recursive anchor has an empty name.</summary>
+    public Dictionary<string, JsonRule>? DynamicAnchors { get; set; }
+
+    /// <summary>The anchor of a <c>$dynamicRef</c> or <c>$recursiveRef</c>, and the target that an outer resource may override.</summary>
+    public (string Anchor, JsonRule Target)? DynamicReference { get; set; }
+
     /// <summary>
     /// The subschemas by keyword. The inner key is empty for a single subschema, an index for a list, and a name for a map.
     /// </summary>

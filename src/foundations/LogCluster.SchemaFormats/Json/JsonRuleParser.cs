@@ -18,7 +18,8 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
     private static readonly Uri Home = new("https://schema.invalid/a/b/c/root");
 
     private readonly Dictionary<string, Place> _places = new(StringComparer.Ordinal);
-    private readonly Queue<(JsonRule Rule, string Target, Uri Base)> _references = [];
+    private readonly Queue<(JsonRule Rule, string Keyword, string Target, Uri Base)> _references = [];
+    private readonly Dictionary<string, Dictionary<string, JsonRule>> _dynamicAnchors = new(StringComparer.Ordinal);
 
     public JsonRule Parse(JsonElement root, List<(string Name, string Text)> imports)
     {
@@ -28,7 +29,7 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
         while (_references.TryDequeue(out var reference))
         {
             if (Find(reference.Target, reference.Base) is { } target)
-                reference.Rule.Add("$ref", "", Read(target));
+                Link(reference.Rule, reference.Keyword, reference.Target, Read(target));
             else if (isStrict && !reference.Target.Contains("://json-schema.org/", StringComparison.Ordinal))
                 throw new SchemaException(
                     $"The $ref {Excerpt.Of(reference.Target)} has no target. Nothing is fetched: add a reference with that name."
@@ -36,6 +37,13 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
         }
 
         return rule;
+    }
+
+    private static void Link(JsonRule rule, string keyword, string address, JsonRule target)
+    {
+        rule.Add("$ref", keyword, target);
+        if (keyword != "$ref" && address.Split('#', 2) is [_, var anchor] && target.DynamicAnchors?.GetValueOrDefault(anchor) == target)
+            rule.DynamicReference = (anchor, target);
     }
 
     private Place ReadDocument(JsonElement json, Uri address)
@@ -80,6 +88,8 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
         // The older drafts ignore all that stands beside a reference.
         var isOnlyReference = !place.IsModern && place.Json.Find("$ref") is not null;
         Name(place);
+        if (place.IsModern)
+            AddDynamicAnchors(place, rule);
         foreach (var (keyword, child) in place.Children)
         {
             if (!isOnlyReference || keyword is "$ref" or "definitions" or "$defs")
@@ -89,6 +99,7 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
         // Without subschemas for the same value, these two mean the same.
         if (
             rule.One("unevaluatedProperties") is { } rest
+            && (place.Json.Find("$ref") ?? place.Json.Find("$dynamicRef") ?? place.Json.Find("$recursiveRef")) is null
             && rule.Parts.Keys.All(keyword => keyword.EndsWith("roperties", StringComparison.Ordinal))
         )
         {
@@ -108,8 +119,20 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
             _places[place.Base.AbsoluteUri] = place;
         }
 
-        if (((place.Json.Find("$anchor") ?? place.Json.Find("$dynamicAnchor"))?.AsText() ?? id?.ElementAtOrDefault(1)) is { } anchor)
+        if ((place.Json.Find("$anchor")?.AsText() ?? id?.ElementAtOrDefault(1)) is { } anchor)
             _places[$"{Resolve(place.Base, "").AbsoluteUri}#{anchor}"] = place;
+    }
+
+    private void AddDynamicAnchors(Place place, JsonRule rule)
+    {
+        var resource = Resolve(place.Base, "").AbsoluteUri;
+        if (!_dynamicAnchors.TryGetValue(resource, out var anchors))
+            _dynamicAnchors[resource] = anchors = new(StringComparer.Ordinal);
+        rule.DynamicAnchors = anchors;
+        if (place.Json.Find("$recursiveAnchor")?.ValueKind == JsonValueKind.True)
+            anchors.TryAdd("", rule);
+        if (place.Json.Find("$dynamicAnchor")?.AsText() is { } anchor)
+            (anchors[anchor], _places[$"{resource}#{anchor}"]) = (rule, place);
     }
 
     private void ReadKeyword(JsonRule rule, string keyword, Place value, Place parent)
@@ -127,7 +150,7 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
             case "exclusiveMinimum" or "exclusiveMaximum" or "required" when json.ValueKind is JsonValueKind.True or JsonValueKind.False:
                 break;
             case "$ref" or "$dynamicRef" or "$recursiveRef":
-                _references.Enqueue((rule, Expect(JsonValueKind.String).GetString()!, parent.Base));
+                _references.Enqueue((rule, keyword, Expect(JsonValueKind.String).GetString()!, parent.Base));
                 break;
             case "type":
                 rule.Kinds =

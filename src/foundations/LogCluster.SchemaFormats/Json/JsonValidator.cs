@@ -1,22 +1,22 @@
 using System.Text.Json;
-using System.Text.RegularExpressions;
 using LogCluster.Core;
-using LogCluster.Rules.Patterns;
 using LogCluster.SchemaFormats.Common;
 
 namespace LogCluster.SchemaFormats.Json;
 
 /// <summary>Validates JSON values against rules, within a work budget. <c>format</c> is only an annotation. Not thread-safe.</summary>
-internal sealed partial class JsonValidator(WorkBudget workBudget)
+internal sealed class JsonValidator(WorkBudget workBudget)
 {
-    /// <summary>The minimum work charged for compiling a pattern. Repetition can expand a short pattern into a large automaton.</summary>
-    private const int CompilationSteps = 200_000;
+    /// <summary>The dynamic anchors of the schema resources being evaluated, outermost first.</summary>
+    private readonly List<Dictionary<string, JsonRule>> _dynamicScope = [];
 
-    /// <summary>Whether validation skipped a pattern that RE2 does not support, such as a lookahead.</summary>
-    public bool HasSkippedPattern { get; set; }
+    /// <summary>How often validation has skipped an unsupported pattern. Such a pattern never causes a rejection.</summary>
+    public int SkippedPatterns { get; private set; }
 
     public static bool IsMultiple(double value, double factor) =>
-        Math.Abs(value) < 1e15 && factor is > 1e-12 and < 1e15 ? (decimal)value % (decimal)factor == 0 : double.IsInteger(value / factor);
+        Math.Abs(value) < 1e28 && factor is > 1e-12 and < 1e15 && (Math.Abs(value) < 1e15 || factor < 1)
+            ? (decimal)value % (decimal)factor == 0
+            : double.IsInteger(value / factor) || value % factor == 0;
 
     /// <summary>Validates a value. Returns the path and the first error, or null if it is valid.</summary>
     /// <param name="evaluated">Gets the properties or positions that the rule has looked at, if the value is valid.</param>
@@ -36,6 +36,9 @@ internal sealed partial class JsonValidator(WorkBudget workBudget)
             return $" is {value.Shown()}, which is none of the allowed values";
         var rest = isContainer ? rule.One(kind == JsonKinds.Object ? "unevaluatedProperties" : "unevaluatedItems") : null;
         var seen = rest is null && evaluated is null ? null : new HashSet<string>(StringComparer.Ordinal);
+        var scopeDepth = _dynamicScope.Count;
+        if (rule.DynamicAnchors is { Count: > 0 } anchors)
+            _dynamicScope.Add(anchors);
         var fault = FaultOfNumbers(rule, value, kind)
             ?? FaultOfCombinations(rule, value, seen)
             ?? kind switch
@@ -46,6 +49,7 @@ internal sealed partial class JsonValidator(WorkBudget workBudget)
                     $" does not match {Excerpt.Of(pattern)}",
                 _ => null,
             };
+        _dynamicScope.RemoveRange(scopeDepth, _dynamicScope.Count - scopeDepth);
         workBudget.Spend(WorkBudget.PartSteps * (seen?.Count ?? 0));
         if (fault is null)
             evaluated?.UnionWith(seen!);
@@ -92,19 +96,45 @@ internal sealed partial class JsonValidator(WorkBudget workBudget)
     {
         if (rule.Parts.Count == 0)
             return null;
-        if (FaultOfAll(rule.Conjuncts, value, seen) is { } fault)
+        if (FaultOfAll(ConjunctsOf(rule), value, seen) is { } fault)
             return fault;
-        if (rule["anyOf"].Count > 0 && CountValid("anyOf") == 0)
+        if (rule["anyOf"].Count > 0 && Evaluate("anyOf").TrueForAll(fits => fits == false))
             return " fits no choice of anyOf";
-        if (rule["oneOf"].Count > 0 && CountValid("oneOf") is not 1 and var count)
-            return $" fits {count} choices of oneOf";
-        if (rule.One("not") is { } forbidden && FaultOf(forbidden, value) is null)
-            return " fits the schema under \"not\"";
-        return rule.One("if") is { } condition
-            ? FaultOfAll(rule[FaultOf(condition, value, seen) is null ? "then" : "else"].Values, value, seen)
-            : null;
+        if (rule["oneOf"].Count > 0 && Evaluate("oneOf") is var results)
+        {
+            var count = results.Count(fits => fits == true);
+            if (count > 1 || results.TrueForAll(fits => fits == false))
+                return $" fits {count} choices of oneOf";
+        }
 
-        int CountValid(string keyword) => rule[keyword].Values.Count(choice => FaultOf(choice, value, seen) is null);
+        if (rule.One("not") is { } forbidden && Fits(forbidden, value) == true)
+            return " fits the schema under \"not\"";
+        if (rule.One("if") is not { } condition)
+            return null;
+        if (Fits(condition, value, seen) is { } holds)
+            return FaultOfAll(rule[holds ? "then" : "else"].Values, value, seen);
+        var (ofThen, ofElse) = (FaultOfAll(rule["then"].Values, value, seen), FaultOfAll(rule["else"].Values, value, seen));
+        return ofElse is null ? null : ofThen;
+
+        List<bool?> Evaluate(string keyword) => [.. rule[keyword].Values.Select(choice => Fits(choice, value, seen))];
+    }
+
+    private IEnumerable<JsonRule> ConjunctsOf(JsonRule rule)
+    {
+        if (rule.DynamicReference is not var (anchor, target))
+            return rule.Conjuncts;
+        workBudget.Spend((1L + anchor.Length) * _dynamicScope.Count);
+        var outermost = _dynamicScope.Find(anchors => anchors.ContainsKey(anchor))?[anchor] ?? target;
+        return rule.Conjuncts.Select(part => part == target ? outermost : part);
+    }
+
+    /// <summary>Returns whether a value is valid, or null if that depends on an unsupported pattern.</summary>
+    private bool? Fits(JsonRule rule, JsonElement value, HashSet<string>? seen = null)
+    {
+        var skipped = SkippedPatterns;
+        return FaultOf(rule, value, seen) is not null ? false
+            : SkippedPatterns == skipped ? true
+            : null;
     }
 
     private string? FaultOfAll(IEnumerable<JsonRule> rules, JsonElement value, HashSet<string>? seen = null) =>
@@ -155,10 +185,12 @@ internal sealed partial class JsonValidator(WorkBudget workBudget)
             && value.EnumerateArray().DistinctBy(JsonForms.Identity, StringComparer.Ordinal).Count() < value.GetArrayLength()
         )
             return " has an item twice";
-        var (wanted, count) = (rule.One("contains"), 0);
+        var (wanted, count, certain) = (rule.One("contains"), 0, 0);
         foreach (var (index, item) in value.EnumerateArray().Index())
         {
-            var isWanted = wanted is not null && FaultOf(wanted, item) is null;
+            var fits = wanted is null ? false : Fits(wanted, item);
+            var isWanted = fits != false;
+            certain += fits == true ? 1 : 0;
             count += isWanted ? 1 : 0;
             var part = rule.ItemAt(index) ?? (isWanted || seen?.Contains($"{index}") == true ? null : rest);
             if (part is not null && FaultOf(part, item) is { } fault)
@@ -169,49 +201,15 @@ internal sealed partial class JsonValidator(WorkBudget workBudget)
 
         return
             wanted is not null
-            && (count < rule.Numbers.GetValueOrDefault("minContains", 1) || count > rule.Numbers.GetValueOrDefault("maxContains", count))
+            && (count < rule.Numbers.GetValueOrDefault("minContains", 1) || certain > rule.Numbers.GetValueOrDefault("maxContains", count))
             ? $" has {count} items that fit \"contains\""
             : null;
     }
 
     private bool? Matches(string pattern, string text)
     {
-        workBudget.Spend(1 + pattern.Length);
-        if (!workBudget.Patterns.TryGetValue(pattern, out var matcher))
-        {
-            // The effort keeps each automaton, so it pays for that memory.
-            var allocatedBytes = GC.GetAllocatedBytesForCurrentThread();
-            workBudget.Patterns[pattern] = matcher = Compile(pattern);
-            workBudget.Spend(Math.Max(0, GC.GetAllocatedBytesForCurrentThread() - allocatedBytes - CompilationSteps));
-        }
-
-        if (matcher is null)
-        {
-            HasSkippedPattern = true;
-            return null;
-        }
-
-        // A matcher that runs out has then spent more than the effort has.
-        var steps = matcher.StepsLeft = workBudget.StepsLeft + 1;
-        var isMatch = matcher.Matches(text);
-        workBudget.Spend(steps - matcher.StepsLeft);
+        var isMatch = workBudget.Matches(pattern, text);
+        SkippedPatterns += isMatch is null ? 1 : 0;
         return isMatch;
     }
-
-    private PatternMatcher? Compile(string pattern)
-    {
-        workBudget.Spend(CompilationSteps);
-        try
-        {
-            var translated = Escape().Replace(pattern, escape => escape.Length == 2 ? escape.Value : $"\\x{{{escape.Value[2..]}}}");
-            return new($"(?s:.*)(?:{translated})(?s:.*)", stepsMax: 0);
-        }
-        catch (FormatException)
-        {
-            return null;
-        }
-    }
-
-    [GeneratedRegex(@"\\u[0-9a-fA-F]{4}|\\\\")]
-    private static partial Regex Escape();
 }

@@ -25,6 +25,9 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
 
     public List<(IMessage Target, string Scope, ProtoOption Option)> Options { get; } = [];
 
+    /// <inheritdoc cref="ProtoTokens.Violation"/>
+    public string? Violation => _tokens.Violation;
+
     public static string CamelCase(string name) =>
         string.Concat(
             name.Split('_').Select((word, at) => at == 0 || word.Length == 0 ? word : char.ToUpperInvariant(word[0]) + word[1..])
@@ -32,8 +35,10 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
 
     public FileDescriptorProto Parse()
     {
-        while (_tokens.Next.Length > 0)
+        for (var isFirst = true; _tokens.Next.Length > 0; isFirst = false)
         {
+            _tokens.Check(isFirst || _tokens.Next is not ("syntax" or "edition"), "the syntax or edition must be the first statement");
+            _tokens.Check(_tokens.Next != "package" || !_file.HasPackage, "a file can have only one package");
             if (_tokens.Next is "syntax" or "edition")
                 ReadSyntax();
             else if (_tokens.Skip("package"))
@@ -86,12 +91,12 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
     {
         if (_tokens.Skip("public"))
             _file.PublicDependency.Add(_file.Dependency.Count);
-        else
-            _tokens.Skip("weak");
+        else if (_tokens.Skip("weak"))
+            _file.WeakDependency.Add(_file.Dependency.Count);
         _file.Dependency.Add(Ended(_tokens.ReadText()));
     }
 
-    private void ReadBlock(Func<IMessage> options, Action readStatement)
+    private void ReadBlock(Func<IMessage> options, Action readStatement, bool allowsEmptyStatements = true)
     {
         _tokens.Expect("{");
         while (!_tokens.Skip("}"))
@@ -100,6 +105,8 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
                 Options.Add((options(), _scope, Ended(ProtoOption.Read(_tokens, workBudget))));
             else if (!_tokens.Skip(";"))
                 readStatement();
+            else
+                _tokens.Check(allowsEmptyStatements, "a oneof or extend block cannot contain an empty statement");
         }
     }
 
@@ -111,10 +118,18 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
             throw new SchemaException("Its messages are nested too deeply, or their names are too long.");
         ReadBlock(() => message.Options ??= new(), () => ReadMember(message));
         _scope = outer;
+        var taken = message
+            .Field.Select(one => one.Name)
+            .Concat(message.OneofDecl.Select(one => one.Name))
+            .ToHashSet(StringComparer.Ordinal);
         foreach (var field in message.Field.Where(field => field.Proto3Optional))
         {
+            // protoc names the synthetic oneof in this way.
+            var oneof = field.Name.StartsWith('_') ? field.Name : $"_{field.Name}";
+            for (; !taken.Add(oneof); oneof = $"X{oneof}")
+                workBudget.Spend(oneof.Length);
             field.OneofIndex = message.OneofDecl.Count;
-            message.OneofDecl.Add(new OneofDescriptorProto { Name = $"_{field.Name}" });
+            message.OneofDecl.Add(new OneofDescriptorProto { Name = oneof });
         }
 
         return message;
@@ -135,9 +150,18 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
                 message.ReservedRange.Add(item: new() { Start = first, End = last + 1 })
             );
         else if (_tokens.Skip("extensions"))
-            ReadRanges([], FieldNumberMax, (first, last) => message.ExtensionRange.Add(item: new() { Start = first, End = last + 1 }));
+            ReadExtensionRanges(message.ExtensionRange);
         else
             message.Field.Add(ReadField(new(), message.NestedType));
+    }
+
+    private void ReadExtensionRanges(RepeatedField<DescriptorProto.Types.ExtensionRange> ranges)
+    {
+        var (formerCount, shared) = (ranges.Count, new ExtensionRangeOptions());
+        var options = ReadRanges(names: null, FieldNumberMax, (first, last) => ranges.Add(item: new() { Start = first, End = last + 1 }));
+        options.ForEach(option => Options.Add((shared, _scope, option)));
+        for (var index = formerCount; index < ranges.Count && options.Count > 0; index++)
+            ranges[index].Options = shared;
     }
 
     private void ReadOneof(DescriptorProto message)
@@ -145,24 +169,44 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
         var oneof = new OneofDescriptorProto { Name = _tokens.ReadName() };
         ReadBlock(
             () => oneof.Options ??= new(),
-            () => message.Field.Add(ReadField(new() { OneofIndex = message.OneofDecl.Count }, message.NestedType))
+            () => message.Field.Add(ReadField(new() { OneofIndex = message.OneofDecl.Count }, message.NestedType)),
+            allowsEmptyStatements: false
+        );
+        _tokens.Check(
+            message.Field is [.., { HasOneofIndex: true } last] && last.OneofIndex == message.OneofDecl.Count,
+            "a oneof must have a field"
         );
         message.OneofDecl.Add(oneof);
     }
 
     private void ReadExtensions(RepeatedField<FieldDescriptorProto> fields, IList<DescriptorProto> siblings)
     {
-        var extendee = _tokens.ReadDottedName();
-        ReadBlock(() => throw _tokens.Fault("a field"), () => fields.Add(ReadField(new() { Extendee = extendee }, siblings)));
+        var (extendee, formerCount) = (_tokens.ReadDottedName(), fields.Count);
+        ReadBlock(
+            () => throw _tokens.Fault("a field"),
+            () => fields.Add(ReadField(new() { Extendee = extendee }, siblings)),
+            allowsEmptyStatements: false
+        );
+        _tokens.Check(fields.Count > formerCount, "an extend block must have a field");
     }
 
-    private void ReadRanges(RepeatedField<string> names, int max, Action<int, int> add)
+    /// <summary>Reads the rest of a reserved or extensions statement, and returns its options.</summary>
+    /// <param name="names">Receives the reserved names; null for extension ranges.</param>
+    private List<ProtoOption> ReadRanges(RepeatedField<string>? names, int max, Action<int, int> add)
     {
+        bool? hasNames = names is null ? false : null;
         do
         {
-            if (_tokens.Next is not [(>= '0' and <= '9') or '-', ..])
+            var isName = _tokens.Next is not [(>= '0' and <= '9') or '-', ..];
+            _tokens.Check(isName == (hasNames ??= isName), "names need their own reserved statement");
+            if (isName)
             {
-                names.Add(_tokens.IsAtString ? _tokens.ReadText() : _tokens.ReadName());
+                _tokens.Check(
+                    _tokens.IsAtString != _file.HasEdition,
+                    "reserved names are quoted in proto2 and proto3, but not in editions"
+                );
+                var name = _tokens.IsAtString ? _tokens.ReadText() : _tokens.ReadName();
+                names?.Add(name);
                 continue;
             }
 
@@ -174,9 +218,10 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
                     : _tokens.ReadInt()
             );
         } while (_tokens.Skip(","));
-        // The options of ranges are only for the compiler.
-        ReadBrackets(() => ProtoOption.Read(_tokens, workBudget));
-        _tokens.Expect(";");
+        List<ProtoOption> options = [];
+        ReadBrackets(() => options.Add(ProtoOption.Read(_tokens, workBudget)));
+        _tokens.Check(names is null || options is [], "a reserved statement cannot have options");
+        return Ended(options);
     }
 
     /// <param name="siblings">Gets the type that a map or a group declares.</param>
@@ -186,10 +231,9 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
             throw _tokens.Fault("a label that is allowed after proto2");
         if (_tokens.Next == "optional" && _file.Syntax == "proto3")
             field.Proto3Optional = true;
-        field.Label =
-            _tokens.Next is "optional" or "required" or "repeated" && !field.HasOneofIndex
-                ? Enum.Parse<ProtoLabel>(_tokens.ReadName(), ignoreCase: true)
-                : ProtoLabel.Optional;
+        _tokens.Check(_tokens.Next != "optional" || !_file.HasEdition, "editions use features.field_presence instead of optional");
+        var hasLabel = _tokens.Next is "optional" or "required" or "repeated" && !field.HasOneofIndex;
+        field.Label = hasLabel ? Enum.Parse<ProtoLabel>(_tokens.ReadName(), ignoreCase: true) : ProtoLabel.Optional;
         ReadType(field);
         var entry =
             field is { TypeName: "map", HasOneofIndex: false, HasExtendee: false, Proto3Optional: false } && _tokens.Next == "<"
@@ -197,10 +241,16 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
                 : null;
         var name = _tokens.ReadName();
         field.Name = field.Type == ProtoKind.Group ? name.ToLowerInvariant() : name;
-        field.JsonName = CamelCase(field.Name);
+        _tokens.Check(entry is null || !hasLabel, "a map field cannot have a label");
+        _tokens.Check(
+            hasLabel || entry is not null || field.HasOneofIndex || _file.HasSyntax,
+            "a proto2 field must be optional, required or repeated"
+        );
         _tokens.Expect("=");
         field.Number = _tokens.ReadInt();
         ReadBrackets(() => ReadFieldOption(field));
+        if (!field.HasJsonName)
+            field.JsonName = CamelCase(field.Name);
         if (entry is not null)
         {
             field.TypeName = entry.Name = CamelCase($"_{name}Entry");
@@ -210,6 +260,7 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
 
         if (field.Type != ProtoKind.Group)
             return Ended(field);
+        _tokens.Check(!_file.HasSyntax && char.IsAsciiLetterUpper(name[0]), "a group requires proto2 and a capitalized name");
         field.TypeName = name;
         siblings.Add(ReadMessage(name));
         return field;
@@ -249,6 +300,8 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
     private void ReadFieldOption(FieldDescriptorProto field)
     {
         var option = ProtoOption.Read(_tokens, workBudget);
+        _tokens.Check(option.Name != "json_name" || (!field.HasJsonName && option.Bytes is not null), "json_name must be one string");
+        _tokens.Check(option.Name != "default" || !field.HasDefaultValue, "a field can have only one default");
         if (option.Name == "json_name")
             field.JsonName = option.Text;
         else if (option.Name != "default")

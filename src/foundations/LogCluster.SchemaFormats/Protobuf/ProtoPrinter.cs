@@ -14,6 +14,15 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
     private readonly StringBuilder _text = new();
     private int _depth;
 
+    /// <summary>Whether to omit weak imports, extension range options and unresolved options, as release 0.10.0 did.</summary>
+    public bool IsLegacy { get; init; }
+
+    /// <summary>Whether the file has something that <see cref="IsLegacy"/> omits. Valid after printing.</summary>
+    public bool DiffersFromLegacy { get; private set; }
+
+    /// <summary>The number of the first binary option that was not printed, because no import defines it.</summary>
+    public int? UnknownOption { get; private set; }
+
     public string Print(List<ProtoMessage> messages)
     {
         Line(
@@ -23,9 +32,9 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
         );
         if (file.Package.Length > 0)
             Line($"package {file.Package};");
-        var exported = file.PublicDependency.ToHashSet();
+        var (exported, weak) = (file.PublicDependency.ToHashSet(), UnlessLegacy([.. file.WeakDependency]).ToHashSet());
         foreach (var (index, path) in Sorted(file.Dependency.Index(), import => import.Item))
-            Line($"import {(exported.Contains(index) ? "public " : "")}{Quoted(path)};");
+            Line($"import {(exported.Contains(index) ? "public " : weak.Contains(index) ? "weak " : "")}{Quoted(path)};");
         PrintOptions(file.Options);
         PrintMembers(owner: null, messages, file.Extension, file.EnumType);
         foreach (var service in file.Service)
@@ -35,10 +44,18 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
 
     private static string Quoted(string text) => $"\"{ProtoTokens.Escape(Encoding.UTF8.GetBytes(text))}\"";
 
+    private static string RangeText(int first, int last) => first == last ? $"{first}" : $"{first} to {last}";
+
     private static string Brackets(List<string> options) => options is [] ? "" : $" [{string.Join(", ", options)}]";
 
     private IEnumerable<T> Sorted<T>(IEnumerable<T> items, Func<T, string> keyOf) =>
         isSorted ? items.OrderBy(keyOf, StringComparer.Ordinal) : items;
+
+    private List<T> UnlessLegacy<T>(List<T> items)
+    {
+        DiffersFromLegacy |= items.Count > 0;
+        return IsLegacy ? [] : items;
+    }
 
     private void Line(string line)
     {
@@ -70,8 +87,9 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
     private void PrintMessage(string head, ProtoMessage message) => Block(head, message.Descriptor.Options, () =>
         {
             var type = message.Descriptor;
-            PrintRanges("reserved", type.ReservedRange.Select(range => (range.Start, range.End - 1)), type.ReservedName);
-            PrintRanges("extensions", type.ExtensionRange.Select(range => (range.Start, range.End - 1)), []);
+            PrintReserved(type.ReservedRange.Select(range => (range.Start, range.End - 1)), type.ReservedName);
+            foreach (var range in type.ExtensionRange)
+                Line($"extensions {RangeText(range.Start, range.End - 1)}{Brackets(UnlessLegacy(OptionsOf(range.Options)))};");
             PrintMembers(type, message.Nested, [.. type.Field, .. type.Extension], type.EnumType);
         });
 
@@ -128,17 +146,17 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
 
     private void PrintValues(EnumDescriptorProto type)
     {
-        PrintRanges("reserved", type.ReservedRange.Select(range => (range.Start, range.End)), type.ReservedName);
+        PrintReserved(type.ReservedRange.Select(range => (range.Start, range.End)), type.ReservedName);
         foreach (var value in type.Value)
             Line($"{value.Name} = {value.Number}{Brackets(OptionsOf(value.Options))};");
     }
 
-    private void PrintRanges(string word, IEnumerable<(int First, int Last)> ranges, IList<string> names)
+    private void PrintReserved(IEnumerable<(int First, int Last)> ranges, IList<string> names)
     {
         foreach (var (first, last) in ranges)
-            Line(first == last ? $"{word} {first};" : $"{word} {first} to {last};");
+            Line($"reserved {RangeText(first, last)};");
         foreach (var name in names)
-            Line($"{word} {(file.Syntax == "editions" ? name : Quoted(name))};");
+            Line($"reserved {(file.Syntax == "editions" ? name : Quoted(name))};");
     }
 
     private void PrintField(FieldDescriptorProto field)
@@ -179,6 +197,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
             [
                 .. MembersOf(types.Messages[BuiltInProtos.NameOf(options)], options.ToByteArray())
                     .Select(one => $"{one.Name.Replace('[', '(').Replace(']', ')')} = {one.Text}"),
+                .. UnlessLegacy(types.UnresolvedOptions.GetValueOrDefault(options, [])).Select(option => $"{option}"),
             ];
 
     private List<(string Name, string Text)> MembersOf(ProtoMessage message, ReadOnlyMemory<byte> bytes)
@@ -186,7 +205,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
         using var level = workBudget.Descend();
         return
         [
-            .. from found in ProtoWire.Read(message, bytes, workBudget)
+            .. from found in ProtoWire.Read(message, bytes, workBudget, number => UnknownOption ??= number)
             let field = message.Fields[found.Key]
             from value in found.Value
             select (field.Name, TextOf(field, value)),

@@ -25,6 +25,9 @@ internal sealed partial class ProtoTokens
     /// <summary>The next token; empty at the end of the input.</summary>
     public string Next { get; private set; } = "";
 
+    /// <summary>The first violation of protoc's grammar that does not prevent parsing. Only new schemas are rejected for it.</summary>
+    public string? Violation { get; private set; }
+
     public bool IsAtString => Next is ['"' or '\'', _, ..];
 
     /// <summary>Formats bytes with C escape sequences, as protoc does.</summary>
@@ -42,6 +45,22 @@ internal sealed partial class ProtoTokens
                 }
             )
         );
+
+    /// <summary>Returns the tokens of a file, without its comments and layout.</summary>
+    public static string Join(string text)
+    {
+        var joined = new StringBuilder();
+        for (var tokens = new ProtoTokens(text, new()); tokens.Next.Length > 0; )
+            joined.Append(tokens.Advance()).Append(' ');
+        return joined.ToString();
+    }
+
+    /// <summary>Records a <see cref="Violation"/> at the current line unless the condition holds.</summary>
+    public void Check(bool condition, string rule)
+    {
+        if (!condition)
+            Violation ??= $"Line {_text.AsSpan(0, _end).Count('\n') + 1}: {rule}.";
+    }
 
     public SchemaException Fault(string expected) =>
         new($"Line {_text.AsSpan(0, _end).Count('\n') + 1} needs {expected}, but has {(Next.Length == 0 ? "ended" : Excerpt.Of(Next))}.");
@@ -78,7 +97,7 @@ internal sealed partial class ProtoTokens
     /// <summary>Reads an identifier or a number with an optional sign. Integers are converted to decimal.</summary>
     public string ReadConstant()
     {
-        Skip("+");
+        Check(!Skip("+"), "a number cannot have a plus sign");
         var sign = Skip("-") ? "-" : "";
         return sign
             + Next switch
@@ -106,8 +125,10 @@ internal sealed partial class ProtoTokens
     /// <summary>Returns a string with one character for each UTF-8 byte of the text.</summary>
     private static string AsBytes(string text) => Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
 
-    private static string Unescape(string escape) =>
-        escape[1] switch
+    private string Unescape(string escape)
+    {
+        Check("uUxX01234567abfnrtv\\?'\"".Contains(escape[1], StringComparison.Ordinal), "a string has an invalid escape sequence");
+        return escape[1] switch
         {
             'u' or 'U' => AsBytes(char.ConvertFromUtf32(Convert.ToInt32(escape[2..], 16))),
             'x' or 'X' => $"{(char)Convert.ToByte(escape[2..], 16)}",
@@ -115,6 +136,7 @@ internal sealed partial class ProtoTokens
             'a' or 'b' or 'f' or 'n' or 'r' or 't' or 'v' => Regex.Unescape(escape),
             _ => escape[1..],
         };
+    }
 
     private string Advance()
     {

@@ -22,7 +22,13 @@ internal static class ProtoWire
     }
 
     /// <summary>Decodes the values of known fields, keyed by field number. A singular field has one value.</summary>
-    public static SortedDictionary<int, List<ProtoValue>> Read(ProtoMessage message, ReadOnlyMemory<byte> bytes, WorkBudget workBudget)
+    /// <param name="onUnknown">Receives the number of each skipped field.</param>
+    public static SortedDictionary<int, List<ProtoValue>> Read(
+        ProtoMessage message,
+        ReadOnlyMemory<byte> bytes,
+        WorkBudget workBudget,
+        Action<int>? onUnknown = null
+    )
     {
         var (input, found) = (new ByteCursor(bytes), new SortedDictionary<int, List<ProtoValue>>());
         while (!input.Rest.IsEmpty)
@@ -30,7 +36,11 @@ internal static class ProtoWire
             var tag = input.ReadVarint();
             var value = ReadValue(input, tag, workBudget);
             if (!message.Fields.TryGetValue((int)(tag >> 3), out var field))
+            {
+                onUnknown?.Invoke((int)(tag >> 3));
                 continue;
+            }
+
             if (!found.TryGetValue(field.Number, out var values))
                 found[field.Number] = values = [];
             if (tag == TagOf(field))
@@ -55,6 +65,23 @@ internal static class ProtoWire
         }
 
         return found;
+    }
+
+    /// <summary>Validates a message. The work depends on the fields that are present, not on the size of the schema.</summary>
+    public static void Validate(ProtoMessage message, ReadOnlyMemory<byte> bytes, WorkBudget workBudget)
+    {
+        using var level = workBudget.Descend();
+        var found = Read(message, bytes, workBudget);
+        if (Array.Find(message.Required, field => !found.ContainsKey(field.Number)) is { } missing)
+            throw message.Missing(missing);
+        foreach (var (number, values) in found)
+        {
+            var field = message.Fields[number];
+            if (field.Message is { } inner)
+                values.ForEach(value => Validate(inner, value.Bytes, workBudget));
+            else if (field.RequiresUtf8)
+                values.ForEach(value => ByteCursor.AsUtf8(value.Bytes));
+        }
     }
 
     public static void Write(ArrayBufferWriter<byte> output, ProtoField field, ProtoValue value)
@@ -90,24 +117,20 @@ internal static class ProtoWire
     /// <summary>
     /// Parses a numeric, boolean or enum value. Throws <see cref="SchemaException"/> if it does not fit the field's type.
     /// </summary>
-    public static ProtoValue NumberOf(ProtoField field, string text)
+    /// <param name="mayRound">Whether a floating-point value may lose digits, as for constants in a schema.</param>
+    public static ProtoValue NumberOf(ProtoField field, string text, bool mayRound = false)
     {
         Int128? whole = Int128.TryParse(text, CultureInfo.InvariantCulture, out var parsed) ? parsed : null;
-        double? real = double.TryParse(
-            text is "inf" or "-inf" ? $"{text}inity" : text,
-            NumberStyles.Float,
-            CultureInfo.InvariantCulture,
-            out var number
-        )
-            ? number
+        var real = field.Kind is ProtoKind.Float or ProtoKind.Double
+            ? ExactNumbers.ParseReal(text is "inf" or "-inf" ? $"{text}inity" : text, field.Kind == ProtoKind.Float, mayRound)
             : null;
         var (isInt, isLong) = (whole == (int)parsed, whole == (long)parsed);
         return new(
             field.Kind switch
             {
                 ProtoKind.Bool when bool.TryParse(text, out var flag) => flag ? 1UL : 0,
-                ProtoKind.Double when real is not null => BitConverter.DoubleToUInt64Bits(number),
-                ProtoKind.Float when real is not null => BitConverter.SingleToUInt32Bits((float)number),
+                ProtoKind.Double when real is { } number => BitConverter.DoubleToUInt64Bits(number),
+                ProtoKind.Float when real is { } number => BitConverter.SingleToUInt32Bits((float)number),
                 ProtoKind.Enum when field.Symbols!.Numbers.Contains(text) => (ulong)field.Symbols.Numbers[text].First(),
                 ProtoKind.Int32 or ProtoKind.Sfixed32 or ProtoKind.Enum when isInt => (ulong)parsed,
                 ProtoKind.Int64 or ProtoKind.Sfixed64 when isLong => (ulong)parsed,
@@ -116,7 +139,9 @@ internal static class ProtoWire
                 ProtoKind.Sint32 or ProtoKind.Sint64 when isInt || (isLong && field.Kind == ProtoKind.Sint64) => (ulong)(
                     (parsed << 1) ^ (parsed >> 63)
                 ),
-                _ => throw new SchemaException($"The field {field.Name} is {Excerpt.Of(text)}, which is no {field.TypeText}."),
+                _ => throw new SchemaException(
+                    $"The field {field.Name} is {Excerpt.Of(text)}, which {field.TypeText} cannot hold exactly."
+                ),
             }
         );
     }

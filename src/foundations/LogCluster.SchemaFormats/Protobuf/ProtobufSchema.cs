@@ -26,9 +26,15 @@ public sealed class ProtobufSchema : Schema
         try
         {
             var loader = new ProtoLoader(imports, workBudget);
-            (_file, _outermost) = loader.Load(text, isNew);
-            Text = new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget).Print(_outermost);
-            NormalText = new ProtoPrinter(_file, loader.Types, isSorted: true, workBudget).Print(_outermost);
+            (_file, var declared) = loader.Load(text, isNew);
+            var printer = new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget);
+            Text = printer.Print(declared);
+            NormalText = new ProtoPrinter(_file, loader.Types, isSorted: true, workBudget).Print(declared);
+            LegacyText = printer.DiffersFromLegacy
+                ? new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget) { IsLegacy = true }.Print(declared)
+                : Text;
+            StoredText = Base64.IsValid(text) && !loader.HasDroppedOption ? Text : text;
+            _outermost = declared is [] ? loader.FindExportedMessages(_file) : declared;
             _messages = loader.Types.Messages;
             _file.Name = "default";
         }
@@ -41,6 +47,11 @@ public sealed class ProtobufSchema : Schema
     public override string Text { get; }
 
     public override string NormalText { get; }
+
+    /// <summary>The file as it was submitted. A descriptor is stored as a .proto file, unless that would lose an option.</summary>
+    public override string StoredText { get; }
+
+    public override string LegacyText { get; }
 
     /// <summary>The descriptor in Base64, for <c>format=serialized</c>.</summary>
     public string Serialized => _file.ToByteString().ToBase64();
@@ -61,7 +72,11 @@ public sealed class ProtobufSchema : Schema
     }
 
     /// <summary>Validates a payload. Requires the message index, as Confluent's deserializers do.</summary>
-    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget workBudget) => base.Decode(payload, workBudget);
+    public override void Validate(ReadOnlyMemory<byte> payload, WorkBudget workBudget)
+    {
+        var (message, body) = Locate(payload, workBudget);
+        ProtoWire.Validate(message, body, workBudget);
+    }
 
     private protected override List<Conflict> Compare(Schema writer, WorkBudget workBudget) =>
         new ProtoEvolution(workBudget).ConflictsOf(
@@ -71,11 +86,17 @@ public sealed class ProtobufSchema : Schema
 
     private protected override void Read(ReadOnlyMemory<byte> payload, Utf8JsonWriter json, WorkBudget workBudget)
     {
+        var (message, body) = Locate(payload, workBudget);
+        new ProtoJson(_messages, workBudget).Decode(message, body, json);
+    }
+
+    private (ProtoMessage Message, ReadOnlyMemory<byte> Body) Locate(ReadOnlyMemory<byte> payload, WorkBudget workBudget)
+    {
         var (message, body) = Locate(payload, countsMapEntries: true, workBudget);
         var other = Locate(payload, countsMapEntries: false, workBudget);
         if (other.Message is not null && other.Message != message && !(message is { IsMapEntry: false } && Fits(message, body, workBudget)))
             (message, body) = other;
-        new ProtoJson(workBudget).Decode(message ?? throw new SchemaException("The schema has no message at that position."), body, json);
+        return (message ?? throw new SchemaException("The schema has no message at that position."), body);
     }
 
     /// <summary>
@@ -130,73 +151,11 @@ public sealed class ProtobufSchema : Schema
         // A single zero stands for the first message.
         foreach (var number in path is [0] ? path : path.Prepend(path.Count))
             output.WriteZigzag(number);
-        output.Write(new ProtoJson(workBudget).Encode(wanted, value).Span);
+        output.Write(new ProtoJson(_messages, workBudget).Encode(wanted, value).Span);
     }
 
     private static ProtoMessage At(List<ProtoMessage> messages, long index) =>
         (ulong)index < (ulong)messages.Count
             ? messages[(int)index]
             : throw new SchemaException($"The schema has no message at position {index}.");
-}
-
-/// <summary>Loads a file after its imports, each of them once.</summary>
-internal sealed class ProtoLoader(List<(string Name, string Text)> imports, WorkBudget workBudget)
-{
-    private readonly HashSet<string> _loaded = new(StringComparer.Ordinal);
-
-    public ProtoTypes Types { get; } = new(workBudget);
-
-    /// <param name="isStrict">If false, an unknown option or import is ignored, as other registries do.</param>
-    public (FileDescriptorProto File, List<ProtoMessage> Messages) Load(string text, bool isStrict)
-    {
-        using var level = workBudget.Descend();
-        Import(BuiltInProtos.DescriptorPath, isStrict);
-        // Only the parser checks names and nesting, so a descriptor passes it too.
-        if (Base64.IsValid(text))
-        {
-            workBudget.Spend(4L * WorkBudget.PartSteps * text.Length);
-            var given = FileDescriptorProto.Parser.ParseFrom(Convert.FromBase64String(text));
-            text = new ProtoPrinter(given, Types, isSorted: false, workBudget).Print(Add(given, isStrict));
-        }
-
-        var parser = new ProtoParser(text, workBudget);
-        var file = parser.Parse();
-        var messages = Add(file, isStrict);
-        foreach (var (target, scope, option) in parser.Options)
-        {
-            try
-            {
-                var bytes = new ArrayBufferWriter<byte>();
-                option.WriteTo(bytes, Types.Messages[BuiltInProtos.NameOf(target)], name =>
-                    Types.FindExtension(name, ProtoTypes.ScopeOf(file) + scope)
-                );
-                target.MergeFrom(bytes.WrittenSpan);
-            }
-            catch (SchemaException e) when (!isStrict && e is not WorkLimitException)
-            {
-                // No record depends on such an option.
-            }
-        }
-
-        return (file, messages);
-    }
-
-    private List<ProtoMessage> Add(FileDescriptorProto file, bool isStrict)
-    {
-        foreach (var path in file.Dependency)
-            Import(path, isStrict);
-        return Types.Add(file);
-    }
-
-    private void Import(string path, bool isStrict)
-    {
-        if (!_loaded.Add(path))
-            return;
-        if (BuiltInProtos.FindDescriptor(path) is { } known)
-            Add(known, isStrict);
-        else if ((imports.FindLast(import => import.Name == path).Text ?? BuiltInProtos.FindText(path)) is { } text)
-            Load(text, isStrict: false);
-        else if (isStrict)
-            throw new SchemaException($"The import {Excerpt.Of(path)} needs a reference with that name.");
-    }
 }
