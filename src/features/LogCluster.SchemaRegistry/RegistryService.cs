@@ -1,10 +1,13 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
+using LogCluster.Node.Logging;
 using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
@@ -12,6 +15,7 @@ using LogCluster.SchemaRegistry.Calls;
 using LogCluster.SchemaRegistry.Log;
 using LogCluster.SchemaRegistry.State;
 using LogCluster.StateMachines;
+using Microsoft.Extensions.Logging;
 
 namespace LogCluster.SchemaRegistry;
 
@@ -19,13 +23,18 @@ namespace LogCluster.SchemaRegistry;
 /// The schema registry of one broker. It evaluates each request on its local cache, and forwards only changes to the leader of
 /// <c>_schemas</c>, which evaluates them again. Thread-safe.
 /// </summary>
-public sealed class RegistryService
+public sealed partial class RegistryService
 {
     private const string AuditName = "schema registry";
     private const int LanesMax = 4;
 
     /// <summary>The peak memory needed to evaluate one request.</summary>
     private const int LaneBytes = 64 << 20;
+
+    /// <summary>The minimum interval between attempts to retire an id, which fail while another registry runs.</summary>
+    private const int RetirementIntervalMs = 10_000;
+
+    private const int LoggedBytesMax = 1_000;
 
     /// <summary>The request timeout: longer than a failover, and shorter than client timeouts.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(15);
@@ -49,6 +58,8 @@ public sealed class RegistryService
 
     /// <summary>Per-user locks, so that each user has at most one request queued for its lane.</summary>
     private readonly ConcurrentDictionary<Principal, AsyncLock> _users = new();
+
+    private long _nextRetirementMs = long.MinValue;
 
     /// <param name="meter">Null if metrics are disabled.</param>
     public RegistryService(RegistryContext node, Meter? meter)
@@ -82,7 +93,8 @@ public sealed class RegistryService
         return work();
     }
 
-    public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => new SchemaCheck(topic, demand, _cache.UseRecent(), _parsed);
+    public ISchemaCheck CheckFor(string topic, SchemaDemand demand, Caller? producer) =>
+        new SchemaCheck(topic, demand, producer is null ? null : new(_node.Authorizer, producer, AuditName), _cache.UseRecent(), _parsed);
 
     /// <summary>Loads all schemas registered before this call. Returns false if the topic is currently unreadable.</summary>
     public async Task<bool> TryRefreshAsync() => await ReadNewestAsync() is not null;
@@ -126,6 +138,16 @@ public sealed class RegistryService
                 : $"This node cannot read {RegistryCall.Topic} from its leader."
         );
         _calls?.Add(1, LabelOf(reply.Value.Status));
+        if (
+            reply is { Status: not 200, Body: var body }
+            && call.Method == "POST"
+            && CallContext.PathOf(call) is ["subjects", var subject, "versions"]
+        )
+        {
+            var (name, response) = (Excerpt.Of(subject), Encoding.UTF8.GetString(body.Span[..Math.Min(body.Length, LoggedBytesMax)]));
+            LogSchemaRejected(_node.Runtime.Logging.Of(LogArea.Node), name, caller.Principal, response);
+        }
+
         return reply.Value;
     }
 
@@ -173,7 +195,7 @@ public sealed class RegistryService
         : await _cache.RefreshAsync();
 
     private CallContext Open(Caller caller, RegistryCall call, RegistryState state) =>
-        new(call, new(_node.Authorizer, caller, AuditName), state, _parsed);
+        new(call, new(_node.Authorizer, caller, AuditName), state, _parsed) { ClusterId = _node.ClusterId };
 
     private async Task<RegistryReply> DecideAsync(Caller caller, CallContext context) =>
         RegistryApi.IsCheap(context)
@@ -195,6 +217,8 @@ public sealed class RegistryService
             return RegistryReply.Failure(RegistryError.StoreFailed, fault);
         if (await ReadNewestAsync() is not { } state)
             return null;
+        if (state.Unretired is not null)
+            BeginRetirement(caller);
         var context = Open(caller, call, state);
         var reply = await DecideAsync(caller, context);
         if (reply.Status != 200 || context.Records is [])
@@ -208,6 +232,23 @@ public sealed class RegistryService
                 leader => ForwardAsync(leader, caller, call),
                 Unconfirmed
             );
+    }
+
+    /// <summary>Sends the leader a request that changes nothing, because each commit also retires the highest deleted id.</summary>
+    private void BeginRetirement(Caller caller)
+    {
+        var (monotonicMs, call) = (_node.Runtime.Time.MonotonicMs(), new RegistryCall("GET", "/"));
+        if (monotonicMs < Volatile.Read(ref _nextRetirementMs))
+            return;
+        Volatile.Write(ref _nextRetirementMs, monotonicMs + RetirementIntervalMs);
+        _node
+            .Calls.CallAsync(
+                RegistryContext.Source,
+                () => CommitAsync(caller, call, decided: null),
+                leader => ForwardAsync(leader, caller, call),
+                Unconfirmed
+            )
+            .OnFailure(failure => _node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "schemas", failure));
     }
 
     /// <param name="decided">An earlier evaluation, which is reused if the log has not grown.</param>
@@ -229,7 +270,9 @@ public sealed class RegistryService
                 reply = RegistryApi.Decide(context);
             }
 
-            return reply.Status == 200 ? context.Records : [];
+            if (reply.Status != 200)
+                return [];
+            return state.Unretired is { } deleted ? [RegistryRecords.Retire(deleted), .. context.Records] : context.Records;
         });
         if (!isCommitted)
             return Unconfirmed;
@@ -252,4 +295,11 @@ public sealed class RegistryService
                 $"Broker {leader} leads {RegistryCall.Topic}, but has no {RegistryCall.ListenerKey}."
             );
     }
+
+    [LoggerMessage(
+        EventId = EventIds.SchemaRejected,
+        Level = LogLevel.Warning,
+        Message = "Rejected a schema registration for subject {Resource} from {Principal}: {Reason}"
+    )]
+    private static partial void LogSchemaRejected(ILogger logger, string resource, Principal principal, string reason);
 }

@@ -76,7 +76,7 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
         var (schema, taken) = (version.Schema, present.Find(version.Subject, version.Version));
         if (
             present.Ids.GetValueOrDefault(schema.Id) is { } known
-                ? known.Schema.Source != schema.Source
+                ? !known.Schema.Source.IsEquivalentTo(schema.Source)
                 : present.Retired.GetValueOrDefault(schema.Id, schema.Digest) != schema.Digest
         )
             throw new InvalidDataException($"the id {schema.Id} of {version.Subject} means another schema in this cluster");

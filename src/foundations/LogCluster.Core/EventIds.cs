@@ -42,6 +42,8 @@ public static class EventIds
     public const int RegistryStarted = 1050;
     public const int RegistryFailed = 1051;
     public const int SchemaRecordsSkipped = 1052;
+    public const int SchemaRejected = 1053;
+    public const int SchemaLevelMissing = 1054;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.
     public const int ControllerElected = 2001;

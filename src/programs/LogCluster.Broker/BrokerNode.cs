@@ -306,7 +306,17 @@ public sealed class BrokerNode(
         Authentication.Credentials = () => metadata.Credentials;
         var quorum = _quorum = MetadataQuorum.Open(runtime, settings, config, storage.Directories, metadata, Probe.ControllerHost);
         _metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
-        var services = _services = new NodeServices(runtime, settings, config, replicas, quorum, metadata, Authorizer, _metrics);
+        var services = _services = new NodeServices(
+            runtime,
+            settings,
+            config,
+            storage.Meta.ClusterId,
+            replicas,
+            quorum,
+            metadata,
+            Authorizer,
+            _metrics
+        );
         var apis = new KafkaApis(runtime, settings, config, storage.Meta.ClusterId, replicas, quorum, services, Probe.Gateway);
         _controllerServer = StartControllerServer(settings, runtime, apis, quorum);
         quorum.Start(Fail);

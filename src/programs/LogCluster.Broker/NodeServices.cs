@@ -27,6 +27,7 @@ internal sealed class NodeServices
         NodeRuntime runtime,
         NodeSettings settings,
         NodeConfig config,
+        string clusterId,
         NodeReplicas replicas,
         MetadataQuorum quorum,
         MetadataCache metadata,
@@ -89,6 +90,7 @@ internal sealed class NodeServices
                     Gate,
                     reads,
                     calls,
+                    clusterId,
                     settings.MakesItsOwnCluster
                 )
         );

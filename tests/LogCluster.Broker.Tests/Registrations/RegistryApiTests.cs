@@ -176,6 +176,37 @@ public sealed class RegistryApiTests
         );
 
     [Fact]
+    public void The_registry_names_its_cluster_and_logs_rejected_registrations()
+    {
+        using var broker = new TestBroker(On);
+        broker.Run(async node =>
+        {
+            await node.ExpectAsync($"'kafka-cluster':'{broker.Node.ClusterId}'", "GET /v1/metadata/id");
+            await node.RefusesAsync(40401, "POST /subjects/a", Body("'int'"));
+            await node.RefusesAsync(42201, "POST /subjects/a/versions", Body("'Missing'"));
+        });
+        Assert.Single(broker.Log, entry => entry.EventId == EventIds.SchemaRejected);
+    }
+
+    [Fact]
+    public void Names_records_lists_and_ids_are_limited() =>
+        Run(async node =>
+        {
+            await node.RefusesAsync(42208, $"GET /subjects/{new string('a', 1_001)}/versions");
+            await node.RefusesAsync(413, $"GET /subjects?{new string('a', 17_000)}");
+            await node.RefusesAsync(42209, "POST /subjects/a/versions", Body(OfLength(1_000_000)));
+            for (var i = 0; i < 9; i++)
+                await node.RegisterAsync(1, $"s{i}", OfLength(990_000));
+            await node.ExpectAsync("too long", "GET /schemas");
+            await node.ExpectAsync("'s8'", "GET /schemas?offset=8");
+            await node.ExpectAsync("IMPORT", "PUT /mode/last", "{'mode':'IMPORT'}");
+            await node.RegisterAsync(int.MaxValue, "last", "'int'", $",'id':{int.MaxValue}");
+            await node.ExpectAsync("All ids are used", "POST /subjects/a/versions", Body("'long'"));
+
+            static string OfLength(int length) => $"{{'type':'int','doc':'{new string('x', length)}'}}";
+        });
+
+    [Fact]
     public void A_full_registry_refuses_schemas_until_some_are_deleted()
     {
         using var cluster = TestCluster.Unstarted(1, On, ("offsets.topic.replication.factor", "1"));

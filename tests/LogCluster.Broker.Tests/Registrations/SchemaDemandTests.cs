@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -31,6 +32,47 @@ public sealed class SchemaDemandTests
             Assert.Equal(reason is null ? [] : [1], response.RecordErrors.Select(error => error.BatchIndex));
             Assert.All(response.RecordErrors, error => Assert.StartsWith($"The value of record 1 {reason}", error.BatchIndexErrorMessage));
         });
+
+    [Fact]
+    public void An_expensive_batch_is_validated_to_its_end_over_several_turns() =>
+        Run(async node =>
+        {
+            // Each record costs 500,000 steps, so the batch needs several times the budget of a record.
+            await node.RegisterAsync(
+                1,
+                "t-value",
+                $"{{'type':'object','not':{{'required':['{new string('a', 500_000)}']}}}}",
+                ",'schemaType':'JSON'"
+            );
+            await node.CreateTopicAsync("t", 1, ("schema.validation.value", "full"));
+            string[] values = [.. Enumerable.Repeat("\0\0\0\0\u0001{}", 400)];
+            foreach (var bad in new[] { 48, 49, 50, 51, 400 })
+            {
+                var response = await ProduceAsync(node, Batches.Of([.. values[..bad], "\0\0\0\0\u0001[]"]));
+                Assert.StartsWith($"The value of record {bad} does not fit", response.ErrorMessage);
+            }
+
+            Assert.Equal(0, (await ProduceAsync(node, Batches.Idempotent(5, 0, 0, values))).BaseOffset);
+        });
+
+    [Theory]
+    [InlineData("*", "")]
+    [InlineData("", "other")]
+    public void Another_subject_counts_only_for_a_producer_that_may_describe_it(string subjects, string alias) =>
+        Run(
+            async node =>
+            {
+                await node.CreateTopicAsync("t", 1, ("schema.validation.value", "full"), ("schema.validation.subjects", subjects));
+                var ofUnusedId = (await ProduceAsync(node, Batches.Of(Valid))).ErrorMessage;
+                await node.RegisterAsync(1, "other", "'int'");
+                await node.ExpectAsync("alias", "PUT /config/t-value", $"{{'alias':'{alias}'}}");
+                Assert.Equal(ErrorCode.None, (await ProduceAsync(node, Batches.Of(Valid))).ErrorCode);
+                await node.AddAclsAsync(AclRequests.Deny(AclOperation.All, Resource.Topic("other")));
+                Assert.Equal(ofUnusedId, (await ProduceAsync(node, Batches.Of(Valid))).ErrorMessage);
+                Assert.Equal(ofUnusedId, (await ProduceAsync(node, Batches.Of(Valid + "more"))).ErrorMessage);
+            },
+            AclRequests.Open
+        );
 
     [Fact]
     public void A_key_may_have_its_id_in_a_header_and_a_tombstone_passes() =>

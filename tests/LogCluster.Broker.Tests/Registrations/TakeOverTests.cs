@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
 using LogCluster.Records;
 using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
 
@@ -65,6 +66,36 @@ public sealed class TakeOverTests
         });
 
         static string? TextOf(NullableBytes bytes) => bytes.IsNull ? null : Encoding.UTF8.GetString(bytes.Span).Replace('"', '\'');
+    }
+
+    [Theory]
+    [InlineData("AVRO", "{'type':'array','items':'Unknown'}", "{'items':'Unknown','type':'array'}")]
+    [InlineData("AVRO", "'int'", "{'type':'int'}")]
+    [InlineData("PROTOBUF", "message A { optional Unknown a = 1; }", "message A{optional Unknown a=1;}")]
+    public void One_id_may_have_two_spellings(string format, string one, string other) =>
+        Run(async node =>
+        {
+            await node.SeedAsync(
+                Stored("a", 1, 1, one, $",'schemaType':'{format}'"),
+                Stored("b", 1, 1, other, $",'schemaType':'{format}'")
+            );
+            await node.ExpectAsync("['a','b']", "GET /schemas/ids/1/subjects");
+        });
+
+    [Fact]
+    public void The_first_request_retires_a_deleted_highest_id_and_warns_of_the_missing_level()
+    {
+        using var broker = new TestBroker(On);
+        broker.Run(async node =>
+        {
+            var (key, value) = Stored("gone", 1, 2, "'long'");
+            await node.SeedAsync(Stored("a", 1, 1, "'int'"), (key, value), (key, null));
+            await node.ExpectAsync("['a']", "GET /subjects");
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            var added = (await node.CallAsync(Requests.Fetch(12, "_schemas", default, 3), 12)).Only().Records;
+            Assert.StartsWith("{\"id\":2,\"digest\"", Assert.Single(Batches.ValuesOf(added)));
+        });
+        Assert.Single(broker.Log, entry => entry.EventId == EventIds.SchemaLevelMissing);
     }
 
     [Theory]

@@ -25,15 +25,17 @@ internal sealed class CallContext
     private readonly NameValueCollection _query;
     private readonly Access _access;
     private JsonElement? _body;
+    private HashSet<(string Subject, int Version)>? _referenced;
 
     public CallContext(RegistryCall call, Access access, RegistryState state, ParsedSchemas parsed)
     {
         var parts = call.Target.Split('?', 2);
-        var path = Array.ConvertAll(parts[0].Split('/', StringSplitOptions.RemoveEmptyEntries), Uri.UnescapeDataString);
-        (Method, Path) = (call.Method, path is ["contexts", "." or ":.:", _, ..] ? path[2..] : path);
+        (Method, Path) = (call.Method, PathOf(call));
         (_bodyBytes, _query, _access) = (call.Body, HttpUtility.ParseQueryString(parts is [_, var query] ? query : ""), access);
         (State, Parsed) = (state, parsed);
     }
+
+    public required string ClusterId { get; init; }
 
     public string Method { get; }
 
@@ -53,6 +55,13 @@ internal sealed class CallContext
     public bool WithDeleted => Flag("deleted") || Flag("deletedOnly");
 
     public JsonElement Body => _body ??= ReadBody();
+
+    /// <summary>Returns the unescaped path segments of a request, without the default context.</summary>
+    public static string[] PathOf(RegistryCall call)
+    {
+        var path = Array.ConvertAll(call.Target.Split('?', 2)[0].Split('/', StringSplitOptions.RemoveEmptyEntries), Uri.UnescapeDataString);
+        return path is ["contexts", "." or ":.:", _, ..] ? path[2..] : path;
+    }
 
     public static RejectedCallException Unsupported(string feature) =>
         new(RegistryError.NotPermitted, $"This registry does not support {feature}.");
@@ -82,6 +91,12 @@ internal sealed class CallContext
 
     public bool Sees(string subject) => May(AclOperation.Describe, subject);
 
+    /// <summary>
+    /// Returns whether the caller may read a version only because a schema that it may read references it, directly or transitively.
+    /// </summary>
+    public bool SeesOnlyByReference(string subject, int version) =>
+        !Sees(subject) && (_referenced ??= FindReferenced()).Contains((subject, version));
+
     /// <summary>Validates and returns a subject name. Throws unless the caller has this permission on the subject's topic.</summary>
     public string Subject(string given, AclOperation operation)
     {
@@ -96,9 +111,7 @@ internal sealed class CallContext
     /// Validates and authorizes a subject, and resolves an alias. The caller also needs the permission on the alias target.
     /// </summary>
     public string Target(string given, AclOperation operation = AclOperation.Describe) =>
-        Subject(given, operation) is var subject && State.SettingOf(RegistryRecords.Config, subject, "alias") is { } target
-            ? Subject(target, operation)
-            : subject;
+        Subject(given, operation) is var subject && State.AliasOf(subject) is { } target ? Subject(target, operation) : subject;
 
     public void Require(AclOperation operation, Resource resource)
     {
@@ -172,6 +185,22 @@ internal sealed class CallContext
             .Settings.Where(one => May(AclOperation.AlterConfigs, one.Key.Subject))
             .Select(one => one.Value.Value.SizeBytes());
         return ofVersions.Concat(ofSettings).Sum(StateBuilder.MemoryOf) > freeBytes;
+    }
+
+    private HashSet<(string Subject, int Version)> FindReferenced()
+    {
+        var found = new HashSet<(string Subject, int Version)>();
+        var open = new Stack<SubjectVersion>(State.AllVersions.Where(one => one.Schema.Source.References.Count > 0 && Sees(one.Subject)));
+        while (open.TryPop(out var referrer))
+        {
+            foreach (var (_, subject, version) in referrer.Schema.Source.References)
+            {
+                if (State.Find(subject, version) is { } target && found.Add((subject, version)))
+                    open.Push(target);
+            }
+        }
+
+        return found;
     }
 
     private bool May(AclOperation operation, string subject) => _access.Allows(operation, Resource.Topic(SubjectNames.TopicOf(subject)));

@@ -34,8 +34,6 @@ internal sealed class Deletion(CallContext call, string given)
             all,
             RegistryRecords.SoftDeleteUpTo(all[^1])
         );
-        foreach (var type in (string[])[RegistryRecords.Config, RegistryRecords.Mode])
-            call.Records.AddRange(RegistryRecords.Tombstones(call.State.Settings.GetValueOrDefault((type, _subject))?.Keys));
         return new JsonArray([.. (_isPermanent ? all : live).Select(version => (JsonNode)version.Version)]);
     }
 
@@ -82,5 +80,10 @@ internal sealed class Deletion(CallContext call, string given)
             );
         else
             call.Write($"deleted {name}", [soft]);
+        // As in Confluent's registry, the settings last until the last version is deleted permanently.
+        if (!_isPermanent || versions.Count < call.State.Subjects[_subject].Count)
+            return;
+        foreach (var type in (string[])[RegistryRecords.Config, RegistryRecords.Mode])
+            call.Records.AddRange(RegistryRecords.Tombstones(call.State.Settings.GetValueOrDefault((type, _subject))?.Keys));
     }
 }

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -15,6 +16,9 @@ internal sealed class Registration
     /// The maximum record size. Other registries must be able to read and rewrite the record with the default max.message.bytes.
     /// </summary>
     private const int RecordBytesMax = 1_000_000;
+
+    /// <summary>The metadata property that must equal the version number.</summary>
+    private const string VersionProperty = "confluent:version";
 
     private readonly CallContext _call;
     private readonly string _subject;
@@ -36,9 +40,13 @@ internal sealed class Registration
     /// </summary>
     private Schema Lenient => field ??= Parse(isNew: false);
 
-    public SubjectVersion LookUp() =>
-        Find(_call.VersionsOf(_subject, _call.WithDeleted))
-        ?? throw new RejectedCallException(RegistryError.SchemaNotFound, "Schema not found");
+    public SubjectVersion LookUp()
+    {
+        var versions = _call.VersionsOf(_subject, _call.WithDeleted);
+        return Find(versions)
+            ?? Find(versions, isLoose: true)
+            ?? throw new RejectedCallException(RegistryError.SchemaNotFound, "Schema not found");
+    }
 
     /// <param name="version">The version to check against; null for the versions that a registration would check.</param>
     public JsonObject Test(string? version)
@@ -56,13 +64,19 @@ internal sealed class Registration
         return reply;
     }
 
-    public SubjectVersion Register()
+    /// <summary>
+    /// Returns the version with this schema, and adds it if it is missing. Only adding requires WRITE, because serializers register the
+    /// shared imports of a schema again.
+    /// </summary>
+    /// <param name="requested">The subject in the request, which may be an alias.</param>
+    public SubjectVersion Register(string requested)
     {
         var id = _call.Body.Find("id")?.AsInt() is > 0 and int givenId ? givenId : (int?)null;
         var number = _call.Body.Find("version")?.AsInt() is > 0 and int givenNumber ? givenNumber : (int?)null;
         var (live, all) = (State.VersionsOf(_subject), State.VersionsOf(_subject, withDeleted: true));
         if (Find(live.FindAll(one => (id ?? one.Schema.Id) == one.Schema.Id && (number ?? one.Version) == one.Version)) is { } known)
             return known;
+        _call.Target(requested, AclOperation.Write);
         _call.RequireWritable(_subject);
         if ((State.ModeOf(_subject) == "IMPORT") != (id is not null))
             throw NotPermitted(
@@ -89,6 +103,8 @@ internal sealed class Registration
 
     private SchemaReference Pinned(SchemaReference reference)
     {
+        if (_call.SeesOnlyByReference(reference.Subject, reference.Version))
+            return reference;
         var subject = _call.Subject(reference.Subject, AclOperation.Describe);
         _call.WorkBudget.Spend(State.Subjects.GetValueOrDefault(subject)?.Count ?? 0);
         return new(
@@ -101,19 +117,18 @@ internal sealed class Registration
     private Schema Parse(bool isNew) =>
         _given.Parse(
             reference =>
-                State.Find(_call.Subject(reference.Subject, AclOperation.Describe), reference.Version) is { } target
-                && !(isNew && target.IsDeleted)
+                State.Find(reference.Subject, reference.Version) is { } target && !(isNew && target.IsDeleted)
                     ? target.Schema.Source
                     : null,
             _call.WorkBudget,
-            isNew && State.ValidatesNew(_subject)
+            isNew && State.ValidatesNew(_subject) && Find(State.VersionsOf(_subject, withDeleted: true)) is null
         );
 
-    private SubjectVersion? Find(List<SubjectVersion> versions) =>
+    private SubjectVersion? Find(List<SubjectVersion> versions, bool isLoose = false) =>
         versions is []
             ? null
             : versions.FindLast(one => one.Schema.Source == _given)
-                ?? _call.Parsed.FindByMeaning(versions, _given, Lenient, State, _call.WorkBudget);
+                ?? _call.Parsed.FindByMeaning(versions, _given, Lenient, isLoose, State, _call.WorkBudget);
 
     private StoredSchema Admit(List<SubjectVersion> live, List<SubjectVersion> all)
     {
@@ -124,26 +139,54 @@ internal sealed class Registration
                 $"Schema being registered is incompatible with an earlier schema for subject \"{_subject}\", "
                     + $"whose level is {State.LevelOf(_subject)}. {string.Join(' ', conflicts)}"
             );
-        var source =
-            _call.Flag("normalize") || State.Normalizes(_subject)
-                ? _given with
-                {
-                    Text = schema.NormalText,
-                    References = [.. _given.References.OrderBy(one => one.Name, StringComparer.Ordinal)],
-                }
-                : _given with
-                {
-                    Text = schema.Text,
-                };
-        if ((Find(all)?.Schema ?? WithGuid(StoredSchema.DigestOf(source)).FirstOrDefault(other => other.Source == source)) is { } known)
+        var source = _given with { Text = schema.StoredText, Metadata = _given.Metadata ?? InheritMetadata(live, all) };
+        var unformatted = source with { Text = schema.Text };
+        if (_call.Flag("normalize") || State.Normalizes(_subject))
+            source = unformatted = source with
+            {
+                Text = schema.NormalText,
+                References = [.. _given.References.OrderBy(one => one.Name, StringComparer.Ordinal)],
+            };
+        if ((Find(all)?.Schema ?? FindShared(source, unformatted)) is { } known)
             return known;
         // An id is given only to a text that every node can read again.
         var created =
             State.HighestId < int.MaxValue
-                ? Create(State.HighestId + 1, source, StoredSchema.DigestOf(source))
+                ? Create(State.HighestId + 1, source, StoredSchema.DigestOf(unformatted))
                 : throw NotPermitted("All ids are used.");
         source.Parse(reference => State.Find(reference.Subject, reference.Version)?.Schema.Source, new(), isNew: false);
         return created;
+    }
+
+    /// <summary>Returns the latest version's metadata if the request has none, as Confluent's registry does.</summary>
+    private string? InheritMetadata(List<SubjectVersion> live, List<SubjectVersion> all)
+    {
+        if (_call.Body.Find("metadata")?.ValueKind == JsonValueKind.Object || live is not [.., { Schema.Source.Metadata: { } text }])
+            return null;
+        if (JsonElement.Parse(text).Find("properties")?.Find(VersionProperty) is null)
+            return text;
+        var metadata = JsonNode.Parse(text)!;
+        metadata["properties"]![VersionProperty] = $"{all[^1].Version + 1}";
+        return JsonElement.Parse(RegistryCall.BytesOf(metadata)).Identity();
+    }
+
+    /// <summary>
+    /// Finds a schema of another subject that differs at most in formatting, by its GUID: the digest of the unformatted text. Comments are
+    /// formatting too, so a text with other comments is shared only if the caller may already read it.
+    /// </summary>
+    private StoredSchema? FindShared(SchemaSource source, SchemaSource unformatted)
+    {
+        SchemaSource[] forms = [source, unformatted];
+        return forms
+            .SelectMany(form => GuidsFrom(StoredSchema.DigestOf(form)).TakeWhile(State.Guids.ContainsKey))
+            .SelectMany(WithGuid)
+            .FirstOrDefault(other =>
+                forms.Contains(other.Source)
+                || (
+                    other.Source.Metadata == source.Metadata
+                    && Find([.. State.UsersOf(new(other.Id)).Where(user => _call.Sees(user.Subject)).Take(1)]) is not null
+                )
+            );
     }
 
     /// <summary>
@@ -162,7 +205,7 @@ internal sealed class Registration
             $"Overwrite new schema with id {id} is not permitted: that id has meant another schema."
         );
         if (State.UsersOf(new(id)).FirstOrDefault() is { } user)
-            return Find([user])?.Schema ?? throw NotPermitted(overwrite);
+            return user.Schema.Source.IsEquivalentTo(_given) ? user.Schema : Find([user])?.Schema ?? throw NotPermitted(overwrite);
         return State.Retired.GetValueOrDefault(id, digest) == digest
             ? Create(id, _given, Guid.TryParse(_call.Body.Find("guid")?.AsText(), out var guid) ? guid : digest)
             : throw NotPermitted(overwrite);
@@ -171,11 +214,14 @@ internal sealed class Registration
     private IEnumerable<StoredSchema> WithGuid(Guid guid) => State.Guids.GetValueOrDefault(guid, []).Select(id => State.Ids[id].Schema);
 
     /// <summary>Creates a stored schema with a GUID that no different schema has, even one with the same text in another format.</summary>
-    private StoredSchema Create(int id, SchemaSource source, Guid guid)
+    private StoredSchema Create(int id, SchemaSource source, Guid guid) =>
+        new(id, source, GuidsFrom(guid).First(one => WithGuid(one).All(other => other.Source == source)));
+
+    /// <summary>Returns the endless sequence of GUIDs that a schema tries until one is free.</summary>
+    private static IEnumerable<Guid> GuidsFrom(Guid first)
     {
-        while (WithGuid(guid).Any(other => other.Source != source))
-            guid = StoredSchema.DigestOf(source with { Metadata = $"{guid}{id}" });
-        return new(id, source, guid);
+        for (var guid = first; ; guid = StoredSchema.DigestOf(new("", $"{guid}", [])))
+            yield return guid;
     }
 
     /// <summary>Checks compatibility at the subject's level, and returns the conflicts with the newest incompatible version.</summary>

@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using LogCluster.Core.Security;
 using LogCluster.Rules;
 using LogCluster.SchemaFormats;
 using LogCluster.SchemaFormats.Common;
@@ -18,7 +17,8 @@ internal static class RegistryApi
 
     /// <summary>Returns whether the request reads a single stored schema without parsing it.</summary>
     public static bool IsCheap(CallContext call) =>
-        (IsLasting(call) || call is { Method: "GET", Path: ["subjects", _, "versions", _] }) && call.Query("format") is null;
+        (IsLasting(call) || (call is { Method: "GET", Path: ["subjects", var subject, "versions", _] } && call.Sees(subject)))
+        && call.Query("format") is null;
 
     public static RegistryReply Decide(CallContext call)
     {
@@ -46,25 +46,36 @@ internal static class RegistryApi
 
     private static RegistryReply Bare(JsonObject found) => new(200, Encoding.UTF8.GetBytes((string)found["schema"]!));
 
+    private static JsonObject ScopeOf(string clusterId) =>
+        new()
+        {
+            ["scope"] = new JsonObject
+            {
+                ["path"] = new JsonArray(),
+                ["clusters"] = new JsonObject { ["kafka-cluster"] = clusterId, ["schema-registry-cluster"] = "schema-registry" },
+            },
+            ["id"] = "",
+        };
+
     private static JsonNode Route(CallContext call, SchemaReads reads) =>
         (call.Method, call.Path) switch
         {
             ("GET" or "POST", []) => new JsonObject(),
+            ("GET", ["v1", "metadata", "id"]) => ScopeOf(call.ClusterId),
             ("GET", ["contexts"]) => new JsonArray((JsonNode)"."),
             ("GET", ["schemas"]) => reads.Schemas(),
             ("GET", ["schemas", "types"]) => new JsonArray(SchemaSource.JsonFormat, SchemaSource.ProtobufFormat, SchemaSource.AvroFormat),
             ("GET", ["schemas", ("ids" or "guids") and var kind, var id]) => reads.ById(kind, id),
             ("GET", ["schemas", "ids", var id, "subjects"]) => reads.SubjectsOf(id),
             ("GET", ["schemas", "ids", var id, "versions"]) => reads.VersionsOf(id),
+            ("GET", ["schemas", "guids", var guid, "ids"]) => reads.IdsOf(guid),
             ("GET", ["subjects"]) => reads.Subjects(),
             ("GET", ["subjects", var subject, "metadata"]) => reads.WithMetadata(subject),
             ("GET", ["subjects", var subject, "versions"]) => reads.Versions(subject),
             ("GET", ["subjects", var subject, "versions", var version]) => reads.Version(subject, version),
             ("GET", ["subjects", var subject, "versions", var version, "referencedby"]) => reads.Referrers(subject, version),
             ("POST", ["subjects", var subject]) => reads.Show(new Registration(call, call.Target(subject)).LookUp()),
-            ("POST", ["subjects", var subject, "versions"]) => reads.Show(
-                new Registration(call, call.Target(subject, AclOperation.Write)).Register()
-            ),
+            ("POST", ["subjects", var subject, "versions"]) => reads.Show(new Registration(call, call.Target(subject)).Register(subject)),
             ("POST", ["compatibility", "subjects", var subject, "versions", .. { Length: < 2 } version]) => new Registration(
                 call,
                 call.Target(subject)

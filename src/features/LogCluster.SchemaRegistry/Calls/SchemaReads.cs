@@ -45,6 +45,15 @@ internal sealed class SchemaReads(CallContext call)
 
     public JsonObject ById(string kind, string id) => Show(UsersOf(kind, id).First().Schema, []);
 
+    public JsonArray IdsOf(string guid) =>
+        call.Page(
+            (Guid.TryParse(guid, out var parsed) ? call.State.UsersOf(new(0, parsed)) : [])
+                .Where(user => call.Sees(user.Subject))
+                .Select(user => user.Schema.Id)
+                .Distinct(),
+            id => new JsonObject { ["context"] = ".", ["id"] = id }
+        );
+
     public JsonArray SubjectsOf(string id) =>
         call.Page(UsersOf("ids", id).Where(IsListed).Select(user => user.Subject).Distinct(StringComparer.Ordinal), subject => subject);
 
@@ -60,16 +69,30 @@ internal sealed class SchemaReads(CallContext call)
     public JsonArray Versions(string subject) =>
         call.Page(call.VersionsOf(call.Target(subject), call.WithDeleted).Where(IsListed), version => version.Version);
 
-    public JsonObject Version(string subject, string version) => Show(call.VersionOf(call.Target(subject), version, call.WithDeleted));
+    public JsonObject Version(string subject, string version)
+    {
+        var name = CallContext.Unqualified(subject);
+        return int.TryParse(version, CultureInfo.InvariantCulture, out var number) && call.SeesOnlyByReference(name, number)
+            ? Show(call.State.Find(name, number)!)
+            : Show(call.VersionOf(call.Target(subject), version, call.WithDeleted));
+    }
 
     public JsonArray Schemas()
     {
         var (count, length) = (call.Flag("latestOnly") ? 1 : int.MaxValue, 0L);
+        var aliases = (call.Flag("aliases") ? call.State.Settings.Keys : [])
+            .Where(key => key.Type == RegistryRecords.Config && call.Sees(key.Subject))
+            .Select(key => key.Subject)
+            .Order(StringComparer.Ordinal)
+            .ToLookup(call.State.AliasOf, StringComparer.Ordinal);
         return call.Page(VisibleSubjects.SelectMany(subject => call.State.VersionsOf(subject, call.WithDeleted).TakeLast(count)), version =>
         {
-            length += version.ValueBytes;
+            var json = Show(version);
+            if (aliases.Contains(version.Subject))
+                json["aliases"] = new JsonArray([.. aliases[version.Subject].Select(alias => (JsonNode)alias)]);
+            length += Math.Max(version.ValueBytes, ((string)json["schema"]!).Length) + aliases[version.Subject].Sum(alias => alias.Length);
             return length <= ListedLengthMax
-                ? Show(version)
+                ? json
                 : throw new RejectedCallException(
                     RegistryError.NotPermitted,
                     "The list is too long. Use subjectPrefix, or offset and limit."
@@ -111,6 +134,8 @@ internal sealed class SchemaReads(CallContext call)
         schema.Source.AddTo(json);
         if (call.Query("format") == "serialized" && schema.Source.Format == SchemaSource.ProtobufFormat)
             json["schema"] = ((ProtobufSchema)call.Parse(schema)).Serialized;
+        if (call.Query("format") == "resolved" && schema.Source.References.Count > 0 && call.Parse(schema).ResolvedText is { } resolved)
+            json["schema"] = resolved;
         return json;
     }
 

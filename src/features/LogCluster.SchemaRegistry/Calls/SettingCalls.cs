@@ -65,11 +65,11 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
         if (IsMode)
             return new() { ["mode"] = call.State.ModeOf(_subject) };
         var json = new JsonObject { ["compatibilityLevel"] = call.State.LevelOf(_subject) };
-        if (call.State.Normalizes(_subject))
-            json["normalize"] = true;
+        if (call.State.Normalizes(_subject) || call.State.SettingOf(type, _subject, "normalize") is not null)
+            json["normalize"] = call.State.Normalizes(_subject);
         if (!call.State.ValidatesNew(_subject))
             json["validateNewSchemas"] = false;
-        if (call.State.SettingOf(type, _subject, "alias") is { } alias)
+        if (call.State.AliasOf(_subject) is { } alias)
             json["alias"] = alias;
         return json;
     }
@@ -113,7 +113,7 @@ internal sealed class SettingCalls(CallContext call, string type, string? given)
                 change[name] = value.ValueKind == JsonValueKind.True;
             else if (name == "alias")
                 change[name] = value.AsText() is { Length: > 0 } target ? call.Subject(target, AclOperation.Describe) : null;
-            else if (value.ValueKind != JsonValueKind.False)
+            else if (value.ValueKind != JsonValueKind.False && value.AsText() is not "")
                 throw CallContext.Unsupported($"the setting {Excerpt.Of(name)}");
         }
 

@@ -30,6 +30,7 @@ public sealed record RegistryContext(
     FencingGate Gate,
     LeaderRouter Reads,
     LeaderRouter Calls,
+    string ClusterId,
     bool IsOnlyNode
 )
 {

@@ -49,6 +49,13 @@ internal sealed partial class SchemaCache(RegistryContext node)
             LogSchemaRecordsSkipped(node.Runtime.Logging.Of(LogArea.Node), _skipped.Count, _skipped.FirstOffset);
         _skipped = default;
         var state = _builder.Build(nextOffset);
+        if (
+            Published is null or { Subjects.IsEmpty: true }
+            && node.Config.SchemaRegistryListener is { Length: > 0 }
+            && state.SettingOf(RegistryRecords.Config, "", "compatibilityLevel") is null
+            && state.AllVersions.Any(version => version.IsTakenOver)
+        )
+            LogSchemaLevelMissing(node.Runtime.Logging.Of(LogArea.Node));
         _memory.Set(state.SizeBytes);
         Volatile.Write(ref _refreshedMs, MonotonicMs);
         return state;
@@ -75,4 +82,12 @@ internal sealed partial class SchemaCache(RegistryContext node)
         Message = "Skipped {Count} records of _schemas from offset {Offset} on: they are unreadable, or give an id a second schema"
     )]
     private static partial void LogSchemaRecordsSkipped(ILogger logger, int count, long offset);
+
+    [LoggerMessage(
+        EventId = EventIds.SchemaLevelMissing,
+        Level = LogLevel.Warning,
+        Message = "_schemas has no default compatibility level, so BACKWARD applies. If the previous registry had another in its "
+            + "configuration file, run: logctl schemas level --set LEVEL"
+    )]
+    private static partial void LogSchemaLevelMissing(ILogger logger);
 }

@@ -12,7 +12,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
     /// <summary>
     /// The divisor of the parsing cost charged for stored schemas, so that a request can search or check hundreds of large versions.
     /// </summary>
-    private const int Discount = 8;
+    public const int Discount = 8;
 
     private readonly BudgetedCache<StoredSchema, Schema> _cache = new(budget, budget.LimitBytes / 4, time);
 
@@ -44,10 +44,12 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
     }
 
     /// <summary>Returns the last version that is semantically equal to a schema, or null.</summary>
+    /// <param name="isLoose">Whether to also ignore what code generators add or inline. Only lookups may do that.</param>
     public SubjectVersion? FindByMeaning(
         List<SubjectVersion> versions,
         SchemaSource source,
         Schema schema,
+        bool isLoose,
         RegistryState state,
         WorkBudget workBudget
     )
@@ -57,8 +59,8 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
             version.Schema.Source is var other
             && other.Format == source.Format
             && (source.Metadata ?? other.Metadata) == other.Metadata
-            && (references.SetEquals(other.References) || source is { Format: SchemaSource.AvroFormat, References: [] })
-            && HasMeaning(version.Schema)
+            && (references.SetEquals(other.References) || (isLoose && source is { Format: SchemaSource.AvroFormat, References: [] }))
+            && (other.Text == schema.LegacyText || HasMeaning(version.Schema))
         );
 
         bool HasMeaning(StoredSchema stored)
@@ -66,7 +68,9 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
             try
             {
                 stored.MeaningHash ??= HashOf(Of(stored, state, workBudget));
-                return stored.MeaningHash == hash && Of(stored, state, workBudget).Meaning == schema.Meaning;
+                return stored.MeaningHash == hash
+                    && Of(stored, state, workBudget) is var found
+                    && (isLoose ? found.Meaning == schema.Meaning : found.NormalText == schema.NormalText);
             }
             catch (SchemaException e) when (e is not WorkLimitException)
             {

@@ -25,6 +25,11 @@ internal sealed record RegistryState(
     long NextOffset
 )
 {
+    /// <summary>
+    /// The schema with the highest id, if another registry deleted it permanently. Compaction erases that id unless it is retired.
+    /// </summary>
+    public StoredSchema? Unretired { get; init; }
+
     public IEnumerable<SubjectVersion> AllVersions => Subjects.Values.SelectMany(versions => versions.Values);
 
     /// <summary>Returns the versions of a subject, oldest first.</summary>
@@ -47,6 +52,9 @@ internal sealed record RegistryState(
     /// <summary>Returns a field of a subject's own CONFIG or MODE record as text, or null if it is unset.</summary>
     public string? SettingOf(string type, string subject, string name) =>
         Settings.GetValueOrDefault((type, subject))?.Value.Find(name)?.ToString() is { Length: > 0 } text ? text : null;
+
+    /// <summary>Returns the subject for which this subject is an alias, or null.</summary>
+    public string? AliasOf(string subject) => SettingOf(RegistryRecords.Config, subject, "alias");
 
     public string LevelOf(string subject) => InForce(RegistryRecords.Config, subject, "compatibilityLevel") ?? "BACKWARD";
 
@@ -72,6 +80,8 @@ internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid
     public Guid Digest { get; } = DigestOf(source);
 
     public Guid Guid => storedGuid ?? Digest;
+
+    public bool HasStoredGuid => storedGuid is not null;
 
     /// <summary>A lazily computed hash of the canonical form, so that later lookups parse only the matching version.</summary>
     public string? MeaningHash { get; set; }
@@ -107,6 +117,10 @@ internal sealed record SubjectVersion(
     byte[][] Keys,
     int ValueBytes,
     string UnknownFields
-);
+)
+{
+    /// <summary>Whether another registry wrote the record. Ours always have a GUID, and never Confluent's timestamp.</summary>
+    public bool IsTakenOver => !Schema.HasStoredGuid || UnknownFields.Contains("\"ts\":", StringComparison.Ordinal);
+}
 
 internal sealed record StoredSetting(JsonElement Value, bool IsForeign, byte[][] Keys);

@@ -8,7 +8,7 @@ namespace LogCluster.SchemaRegistry.State;
 
 /// <summary>
 /// Builds the registry state from <c>_schemas</c> records, including those of other registries, in any order that compaction leaves. It
-/// parses no schema. Not thread-safe.
+/// parses a schema only if its id already has another text. Not thread-safe.
 /// </summary>
 internal sealed class StateBuilder
 {
@@ -26,6 +26,7 @@ internal sealed class StateBuilder
         StoredSetting
     >();
     private readonly ImmutableDictionary<int, Guid>.Builder _retired = ImmutableDictionary.CreateBuilder<int, Guid>();
+    private StoredSchema? _highestRemoved;
     private int _highestId;
     private int _foreignCount;
     private long _sizeBytes;
@@ -49,7 +50,13 @@ internal sealed class StateBuilder
             _foreignCount > 0,
             _sizeBytes + ((long)RetiredBytes * _retired.Count),
             nextOffset
-        );
+        )
+        {
+            Unretired =
+                _highestRemoved?.Id == _highestId && !_ids.ContainsKey(_highestId) && !_retired.ContainsKey(_highestId)
+                    ? _highestRemoved
+                    : null,
+        };
 
     /// <summary>Applies a record. Returns false if it is malformed or assigns a different schema to an existing id.</summary>
     public bool TryApply(byte[] keyBytes, byte[]? valueBytes)
@@ -66,7 +73,7 @@ internal sealed class StateBuilder
                 case ("SCHEMA", { } loser)
                     when key.Find("seq") is not null
                         && _ids.GetValueOrDefault(NoteId(loser)) is { } winner
-                        && winner.Schema.Source != SchemaSource.From(loser):
+                        && !winner.Schema.Source.IsEquivalentTo(SchemaSource.From(loser)):
                     return false;
                 case ("SCHEMA", { } schema):
                     return TryAdd(subject, key.GetProperty("version").GetInt32(), schema, keyBytes, valueBytes!);
@@ -127,9 +134,10 @@ internal sealed class StateBuilder
         var hasId = !subject.StartsWith(":.", StringComparison.Ordinal);
         if (hasId && _ids.GetValueOrDefault(id) is { } known)
         {
-            if (known.Schema.Source != source && !known.Users.SequenceEqual([(subject, number)]))
+            var isSame = known.Schema.Source.IsEquivalentTo(source);
+            if (!isSame && !known.Users.SequenceEqual([(subject, number)]))
                 return false;
-            schema = known.Schema.Source == source ? known.Schema : schema;
+            schema = isSame ? known.Schema : schema;
         }
 
         Remove(former);
@@ -170,6 +178,8 @@ internal sealed class StateBuilder
         if (!_ids[id].Users.IsEmpty)
             return;
         _ids.Remove(id);
+        if (id == _highestId)
+            _highestRemoved = uses.Schema;
         foreach (var guid in GuidsOf(uses.Schema))
         {
             if (Array.FindAll(_guids[guid], other => other != id) is [_, ..] others)

@@ -6,7 +6,9 @@ namespace LogCluster.Node.Records;
 /// <summary>The schemas of the cluster, as the <see cref="ProduceService"/> needs them. Thread-safe.</summary>
 public interface ISchemaGuard
 {
-    ISchemaCheck CheckFor(string topic, SchemaDemand demand);
+    /// <summary>Starts the validation of one batch.</summary>
+    /// <param name="producer">The caller whose permissions select the usable subjects; null for the cluster itself.</param>
+    ISchemaCheck CheckFor(string topic, SchemaDemand demand, Caller? producer);
 
     /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
     Task<bool> TryRefreshAsync();
@@ -17,9 +19,12 @@ public interface ISchemaGuard
     Task<T> RunInTurnAsync<T>(Principal user, Func<T> work);
 }
 
-/// <summary>Checks one batch against the schemas that the node knows. Used once.</summary>
+/// <summary>Checks one batch against the schemas that the node knows. Not thread-safe.</summary>
 public interface ISchemaCheck : IBatchCondition
 {
     /// <summary>It has refused an id, which newer schemas may allow.</summary>
     bool HasMissed { get; }
+
+    /// <summary>Whether the check has used up its turn. Its error is then provisional, and the next call resumes at that record.</summary>
+    bool IsPaused { get; }
 }

@@ -37,6 +37,9 @@ public sealed class ProduceService(
     /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
 
+    /// <summary>The time after which a paused schema validation is abandoned: the default delivery timeout of Java producers.</summary>
+    private static readonly TimeSpan ValidationTimeMax = TimeSpan.FromMinutes(2);
+
     /// <summary>
     /// Gives each batch its result; afterwards the memory of the batches is not used again. It completes at once unless a transaction must
     /// be verified or a schema applied. To keep the order of its records, a connection must start no other call until then.
@@ -152,7 +155,7 @@ public sealed class ProduceService(
         return default;
     }
 
-    /// <summary>The content of one batch may take a second to check.</summary>
+    /// <summary>Appends batches that need full validation. A long batch takes several turns, so other users are not blocked.</summary>
     private async ValueTask AppendInTurnsAsync(ProduceCall call, ProducedTransaction? transaction)
     {
         foreach (var batch in call.Batches.Where(batch => !batch.HasResult))
@@ -162,11 +165,14 @@ public sealed class ProduceService(
                     TryAppend(call, batch, node.Partitions.Find(batch.Topic, batch.Partition), transaction)
                 )
             )
-                call.HasFreshSchemas = await schemas.TryRefreshAsync();
+            {
+                if (batch.PausedCheck is null)
+                    call.HasFreshSchemas = await schemas.TryRefreshAsync();
+            }
         }
     }
 
-    /// <summary>Gives the batch its result; false if the node must first read the newest schemas.</summary>
+    /// <summary>Gives the batch its result; false if validation is paused or needs the newest schemas.</summary>
     private bool TryAppend(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
     {
         if (Append(call, batch, partition, transaction) is not { } result)
@@ -181,7 +187,7 @@ public sealed class ProduceService(
         return true;
     }
 
-    /// <summary>Null if the node must first read the newest schemas.</summary>
+    /// <summary>Appends one batch. Returns null if validation is paused or needs the newest schemas.</summary>
     private ProduceResult? Append(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
     {
         if (transaction?.Refusal is { } refusal)
@@ -200,7 +206,9 @@ public sealed class ProduceService(
         if (call.LeavesHeadroom && !headroom.Admits(partition))
             return ProduceResult.Refused(ErrorCode.KafkaStorageError);
         var verification = transaction?.VerificationOf(partition.TopicPartition);
-        var check = partition.Settings.Schemas is { } demand ? schemas.CheckFor(topic, demand) : null;
+        var check = partition.Settings.Schemas is { } demand
+            ? batch.PausedCheck ?? schemas.CheckFor(topic, demand, call.Writer.Author)
+            : null;
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused
             ? ProduceResult.Refused(refused.Error, refused.Message)
@@ -212,6 +220,14 @@ public sealed class ProduceService(
                 call.Writer,
                 check
             );
+        batch.PausedCheck = check is { IsPaused: true } && result.Error == ErrorCode.InvalidRecord ? check : null;
+        if (batch.PausedCheck is not null)
+        {
+            if (node.Time.GetElapsedTime(call.StartedAt) < ValidationTimeMax)
+                return null;
+            result = ProduceResult.Refused(ErrorCode.RequestTimedOut, "Schema validation timed out. Retry, or send smaller batches.");
+        }
+
         if (check is { HasMissed: true } && call.HasFreshSchemas is null)
             return null;
         if (check is { HasMissed: true } && call.HasFreshSchemas == false)
@@ -277,4 +293,7 @@ public sealed class ProducedBatch(TopicKey topic, int partition, RecordData reco
     }
 
     internal bool HasResult => _result is not null;
+
+    /// <summary>The schema validation to resume in the next turn, if any.</summary>
+    internal ISchemaCheck? PausedCheck { get; set; }
 }

@@ -38,7 +38,7 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
             Build();
     }
 
-    public ISchemaCheck CheckFor(string topic, SchemaDemand demand) => Built.CheckFor(topic, demand);
+    public ISchemaCheck CheckFor(string topic, SchemaDemand demand, Caller? producer) => Built.CheckFor(topic, demand, producer);
 
     public Task<T> RunInTurnAsync<T>(Principal user, Func<T> work) => Built.RunInTurnAsync(user, work);
 
