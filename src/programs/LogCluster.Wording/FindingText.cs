@@ -85,6 +85,10 @@ public static class FindingText
                 $"the certificate of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",
             Finding.NoInternalTopics => "no internal topics yet",
             Finding.InternalTopicsInShape => "the internal topics are compacted and replicated",
+            Finding.RegistryServing f => $"the schema registry serves {f.SubjectCount} {(f.SubjectCount == 1 ? "subject" : "subjects")}",
+            Finding.RegistryFailing f => $"The schema registry rejects requests: {f.Reason}",
+            Finding.RegistryDisabled f => $"Broker {f.Broker} has no {RegistryCall.ListenerKey}, so schema registrations fail "
+                + $"whenever it leads {RegistryCall.Topic}. Set it on every broker.",
             Finding.SchemasPartitioned f =>
                 $"{RegistryCall.Topic} has {f.PartitionCount} partitions, but the schema registry requires one. "
                     + $"If the topic contains no schemas, run: logctl topics delete {RegistryCall.Topic} --execute",

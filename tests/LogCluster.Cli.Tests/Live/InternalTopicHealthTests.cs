@@ -27,14 +27,14 @@ public sealed class InternalTopicHealthTests
         }
 
         await using var node = await BrokerProcess.StartAsync($"log.dirs={data.Path}", "schema.registry.listener=127.0.0.1:0");
-        await CureAsync(new Logctl(node.Bootstrap), problem);
+        await CureAsync(new Logctl(node.Bootstrap), problem, "schemas");
     }
 
-    private static async Task CureAsync(Logctl logctl, string problem)
+    private static async Task CureAsync(Logctl logctl, string problem, string area = "internal")
     {
         var check = (await logctl.RunAsync("health --disk-full 100 -o jsonl"))
             .EndedWith(1)
-            .Objects.Single(check => check.GetProperty("area").GetString() == "internal");
+            .Objects.Single(check => check.GetProperty("area").GetString() == area);
         var said = Assert.Single(check.GetProperty("details").EnumerateArray()).GetString()!;
         Assert.StartsWith(problem, said, StringComparison.Ordinal);
         (await logctl.RunAsync(said.Split(["Run: logctl ", "run: logctl "], StringSplitOptions.None)[1])).Succeeded();

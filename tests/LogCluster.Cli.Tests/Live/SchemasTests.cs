@@ -1,5 +1,7 @@
 using System.Text;
+using LogCluster.Admin.Registry;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 
@@ -48,6 +50,46 @@ public sealed class SchemasTests
         await own.LinesAsync("schemas register here - --type json", "{}");
         await foreign.LinesAsync("schemas register there - --type protobuf", "message A {}");
         (await own.RunAsync($"schemas import {url} --execute")).Failed(1, "the id 4 of there means another schema here");
+    }
+
+    [Fact]
+    public async Task An_import_copies_aliases_modes_and_normalize_and_passes_an_empty_subject()
+    {
+        var (oldUrl, newUrl) = ($"http://127.0.0.1:{Ports.Free()}", $"http://127.0.0.1:{Ports.Free()}");
+        await using var other = await BrokerProcess.StartAsync($"schema.registry.listener={oldUrl}");
+        await using var node = await BrokerProcess.StartAsync($"schema.registry.listener={newUrl}");
+        using var http = new HttpClient(new HttpClientHandler { UseProxy = false });
+        var source = new RegistryClient(async call =>
+            call.Target == "/subjects?deleted=true" ? new(200, """["empty","shop.a"]"""u8.ToArray()) : await SendAsync(oldUrl, call)
+        );
+        await PutAsync("/config", """{"normalize":true}""");
+        await PutAsync("/config/nickname", """{"alias":"shop.a","normalize":false}""");
+        foreach (var type in new[] { "int", "long" })
+        {
+            await PutAsync("/mode/shop.a", """{"mode":"READWRITE"}""");
+            await source.RegisterAsync("shop.a", new("AVRO", $"\"{type}\"", []));
+            await PutAsync("/mode/shop.a", """{"mode":"READONLY"}""");
+            var import = new SchemaImport(source, new(call => SendAsync(newUrl, call)));
+            await import.ApplyAsync(await import.PlanAsync());
+            Assert.Empty(import.Warnings);
+            foreach (var path in new[] { "/config", "/config/nickname", "/mode", "/mode/shop.a", "/subjects/nickname/versions/latest" })
+                Assert.Equal(await http.GetStringAsync(oldUrl + path), await http.GetStringAsync(newUrl + path));
+        }
+
+        Assert.Contains((await new Logctl(node.Bootstrap).RunAsync("health")).Lines, line => line.Contains("registry serves 1 subject"));
+
+        async Task PutAsync(string path, string body) =>
+            Assert.Equal(200, (await SendAsync(oldUrl, new("PUT", path, Encoding.UTF8.GetBytes(body)))).Status);
+
+        async Task<RegistryReply> SendAsync(string url, RegistryCall call)
+        {
+            using var request = new HttpRequestMessage(new(call.Method), url + call.Target)
+            {
+                Content = new ReadOnlyMemoryContent(call.Body),
+            };
+            using var response = await http.SendAsync(request);
+            return new((int)response.StatusCode, await response.Content.ReadAsByteArrayAsync());
+        }
     }
 
     [Fact]

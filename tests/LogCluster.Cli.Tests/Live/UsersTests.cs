@@ -51,6 +51,16 @@ public sealed class UsersTests
     }
 
     [Fact]
+    public async Task A_new_tenant_inherits_no_schema_subjects()
+    {
+        await using var node = await BrokerProcess.StartAsync([.. Authorizer, "schema.registry.listener=127.0.0.1:0"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("schemas register shop.Old - --type json", "{}");
+        await logctl.LinesAsync("schemas delete shop.Old --execute");
+        (await logctl.RunAsync("tenants create shop --generate")).Failed(1, "the schema subject shop.Old");
+    }
+
+    [Fact]
     public async Task A_tenant_gets_a_prefix_that_is_free_and_leaves_nothing_behind()
     {
         await using var node = await BrokerProcess.StartAsync(Authorizer);

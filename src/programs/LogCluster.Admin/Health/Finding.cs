@@ -132,6 +132,13 @@ public abstract record Finding
     /// <summary>The schema registry rejects all requests, because its topic has more than one partition.</summary>
     public sealed record SchemasPartitioned(int PartitionCount) : Finding;
 
+    public sealed record RegistryServing(int SubjectCount) : Finding;
+
+    public sealed record RegistryFailing(string Reason) : Finding;
+
+    /// <summary>A broker does not run the schema registry, although others do.</summary>
+    public sealed record RegistryDisabled(int Broker) : Finding;
+
     public sealed record TooFewReplicas(string Topic, int Count, string Key, IReadOnlyList<int> Wanted) : Finding;
 
     public sealed record TransactionsUnknown : Finding;

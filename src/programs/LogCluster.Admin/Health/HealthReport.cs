@@ -52,6 +52,7 @@ public static class HealthReport
             {
                 await CheckAsync("moves", () => PartitionChecks.MovesAsync(admin)),
                 await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
+                await CheckAsync("schemas", () => SchemaRegistryChecks.RunAsync(admin)),
                 await CheckAsync("backup", async () => BackupChecks.Of(await admin.Backups.TryDescribeAsync())),
             }.Where(check => check.Summary is not null || !check.IsHealthy),
             .. hasTls ? [await CheckAsync("certificates", () => NodeChecks.CertificatesAsync(admin.Cluster))] : Array.Empty<HealthCheck>(),

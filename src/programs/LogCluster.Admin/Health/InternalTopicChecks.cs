@@ -19,9 +19,7 @@ internal static class InternalTopicChecks
     {
         var metadata = await admin.Cluster.DescribeAsync(null);
         var present = Shapes.Where(shape => metadata.Topics.ContainsKey(shape.Topic)).ToList();
-        var problems = metadata.Topics.TryGetValue(RegistryCall.Topic, out var schemas)
-            ? await CheckSchemasAsync(admin, schemas.Partitions.Count)
-            : [];
+        List<Finding> problems = [];
         if (present.Count == 0)
             return (new Finding.NoInternalTopics(), problems);
         var silent = await admin.Cluster.FindSilentAsync();
@@ -48,16 +46,5 @@ internal static class InternalTopicChecks
         }
 
         return (new Finding.InternalTopicsInShape(), problems);
-    }
-
-    /// <summary>Checks the schema registry's topic, which may have been created before the registry was enabled.</summary>
-    private static async Task<List<Finding>> CheckSchemasAsync(AdminClient admin, int partitionCount)
-    {
-        if (!await admin.Registry.IsEnabledAsync())
-            return [];
-        if (partitionCount > 1)
-            return [new Finding.SchemasPartitioned(partitionCount)];
-        var policy = await admin.Configs.ReadTopicsAsync([RegistryCall.Topic], PolicyKey) is [var setting] ? setting.Value?.Trim() : null;
-        return policy is null or "compact" ? [] : [new Finding.NotCompacted(RegistryCall.Topic, policy)];
     }
 }

@@ -21,7 +21,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         });
 
     /// <summary>Returns whether the broker runs a registry, even one that rejects requests.</summary>
-    internal async Task<bool> IsEnabledAsync() => (await send(new("GET", "/", default))).Status != 0;
+    public async Task<bool> IsEnabledAsync() => (await send(new("GET", "/", default))).Status != 0;
 
     public Task<List<string>> SubjectsAsync(bool withDeleted = false) =>
         CallAsync("GET", $"/subjects{Deleted(withDeleted)}", json =>
@@ -55,10 +55,9 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
 
     /// <summary>The compatibility level in force for a subject, or for the whole registry.</summary>
     public async Task<string> LevelAsync(string? subject) =>
-        await OwnLevelAsync(subject) ?? await OwnLevelAsync(subject: null) ?? "BACKWARD";
+        (await ConfigAsync(subject))?.Level ?? (await ConfigAsync(subject: null))?.Level ?? "BACKWARD";
 
-    public Task SetLevelAsync(string? subject, string level) =>
-        CallAsync("PUT", PathOf(subject, "config"), json => json, new() { ["compatibility"] = level });
+    public Task SetLevelAsync(string? subject, string level) => SetConfigAsync(subject, new(level));
 
     /// <summary>Says why the registry would refuse a schema; empty if it is compatible.</summary>
     public Task<List<string>> CheckAsync(string subject, SchemaSource source) =>
@@ -102,11 +101,13 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         return source.Parse(targets.GetValueOrDefault, workBudget, isNew: false);
     }
 
-    internal async Task<string?> OwnLevelAsync(string? subject)
+    /// <summary>Returns the result of a request, or null if the registry responds with 404.</summary>
+    internal static async Task<T?> UnlessMissingAsync<T>(Task<T> request)
+        where T : class
     {
         try
         {
-            return await CallAsync("GET", PathOf(subject, "config"), json => json.Find("compatibilityLevel")?.AsText());
+            return await request;
         }
         catch (RegistryException e) when (e.Status == 404)
         {
@@ -114,9 +115,42 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         }
     }
 
-    internal Task<string> ModeAsync() => CallAsync("GET", "/mode", json => $"{json.GetProperty("mode")}");
+    /// <summary>Returns the settings of a subject, or of the registry; null if it has none of its own.</summary>
+    internal Task<SubjectConfig?> ConfigAsync(string? subject) =>
+        UnlessMissingAsync(
+            CallAsync("GET", PathOf(subject, "config"), json => new SubjectConfig(
+                json.Find("compatibilityLevel")?.AsText(),
+                bool.TryParse($"{json.Find("normalize")}", out var normalizes) ? normalizes : null,
+                json.Find("alias")?.AsText()
+            ))
+        );
 
-    internal Task SetModeAsync(string mode) => CallAsync("PUT", "/mode?force=true", json => json, new() { ["mode"] = mode });
+    internal Task SetConfigAsync(string? subject, SubjectConfig config)
+    {
+        var body = new JsonObject { ["compatibility"] = config.Level };
+        if (config.Normalizes is { } normalizes)
+            body["normalize"] = normalizes;
+        if (config.Alias is { } alias)
+            body["alias"] = alias;
+        return CallAsync("PUT", PathOf(subject, "config"), json => json, body);
+    }
+
+    /// <summary>Returns the aliases of the subjects. They have no versions, so the subject list omits them.</summary>
+    internal Task<List<string>> AliasesAsync() =>
+        CallAsync("GET", "/schemas?aliases=true&latestOnly=true", json =>
+            json.EnumerateArray()
+                .Select(one => one.Find("aliases") ?? default)
+                .Where(list => list.ValueKind == JsonValueKind.Array)
+                .SelectMany(list => list.EnumerateArray().Select(alias => $"{alias}"))
+                .ToList()
+        );
+
+    /// <summary>Returns the mode of a subject, or of the registry; null if it has none of its own.</summary>
+    internal Task<string?> ModeAsync(string? subject) =>
+        UnlessMissingAsync(CallAsync("GET", PathOf(subject, "mode"), json => $"{json.GetProperty("mode")}"));
+
+    internal Task SetModeAsync(string? subject, string mode) =>
+        CallAsync("PUT", $"{PathOf(subject, "mode")}?force=true", json => json, new() { ["mode"] = mode });
 
     internal Task ImportAsync(SchemaVersion version) =>
         CallAsync(
@@ -183,6 +217,9 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         }
     }
 }
+
+/// <summary>The settings of a subject or of the registry. Null means unset.</summary>
+internal sealed record SubjectConfig(string? Level, bool? Normalizes = null, string? Alias = null);
 
 /// <summary>One version of a subject.</summary>
 public sealed record SchemaVersion(string Subject, int Version, int Id, SchemaSource Source)

@@ -3,10 +3,16 @@ using LogCluster.Admin.Connections;
 namespace LogCluster.Admin.Registry;
 
 /// <summary>
-/// Copies all subjects of one registry to another, with their ids, versions, soft deletes and levels. A second run copies only the rest.
+/// Copies all subjects of one registry to another, with their ids, versions, soft deletes, settings and modes. It can be repeated.
 /// </summary>
 public sealed class SchemaImport(RegistryClient source, RegistryClient target)
 {
+    private const string Importing = "IMPORT";
+    private const string Writable = "READWRITE";
+
+    /// <summary>Sentences about what was not copied, or needs the operator's attention.</summary>
+    public List<string> Warnings { get; } = [];
+
     /// <summary>
     /// Changes nothing. The target of a reference comes before its referrers. Throws for contexts, rules, and a version or an id that the
     /// target uses otherwise.
@@ -30,7 +36,7 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
                 throw new AdminException(
                     $"Nothing was imported: version {taken.Version} of {taken.Subject} has the id {taken.Id} here, and {version.Id} there."
                 );
-            if (ids[version.Id].FirstOrDefault(other => other.Source != version.Source) is { } rival)
+            if (ids[version.Id].FirstOrDefault(other => !other.Source.IsEquivalentTo(version.Source)) is { } rival)
                 throw new AdminException(
                     $"Nothing was imported: the id {rival.Id} of {version.Subject} means another schema here, in {rival.Subject}."
                 );
@@ -42,14 +48,24 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
     }
 
     /// <summary>
-    /// Meanwhile the target gives out no ids. Afterwards it has its former mode, or READWRITE if a run before was killed.
+    /// Copies the versions and settings, while the target assigns no ids. Afterwards the target has the source's modes, and otherwise its
+    /// former ones; IMPORT becomes READWRITE.
     /// </summary>
     public async Task ApplyAsync(List<ImportStep> steps)
     {
-        var mode = await target.ModeAsync();
-        await target.SetModeAsync("IMPORT");
+        var subjects = (await source.SubjectsAsync(withDeleted: true)).Union(await FindAliasesAsync(), StringComparer.Ordinal).ToList();
+        // The modes to set at the end, in order. A null subject is the whole registry.
+        List<(string? Subject, string Mode)> modes = [];
         try
         {
+            foreach (var subject in subjects.Prepend(null))
+            {
+                if (await target.ModeAsync(subject) is not { } former)
+                    continue;
+                modes.Add((subject, former));
+                await target.SetModeAsync(subject, Importing);
+            }
+
             // The highest id goes as early as it can, so that new schemas get ids above it even after a failed run.
             var copies = steps
                 .Where(step => step.Copies)
@@ -59,28 +75,56 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
                 await target.ImportAsync(version);
             foreach (var step in steps.Where(step => step.Deletes).Reverse())
                 await target.DeleteAsync(step.Version.Subject, step.Version.Version, isPermanent: false);
-            foreach (var subject in (await source.SubjectsAsync()).Prepend(null))
+            var sourceMode = await source.ModeAsync(subject: null) ?? Writable;
+            foreach (var subject in subjects.Prepend(null))
             {
-                if (await source.OwnLevelAsync(subject) is { } level && level != await target.OwnLevelAsync(subject))
-                    await target.SetLevelAsync(subject, level);
+                if (await source.ConfigAsync(subject) is { } config && config != await target.ConfigAsync(subject))
+                    await target.SetConfigAsync(subject, config);
+                // Some registries report their global mode for every subject.
+                if (await source.ModeAsync(subject) is { } mode && mode != (subject is null ? Writable : sourceMode))
+                    modes.Add((subject, mode));
             }
+
+            if (sourceMode is not (Writable or Importing))
+                Warnings.Add($"The mode {sourceMode} was copied. To accept new schemas, send PUT /mode with the mode {Writable}.");
         }
         finally
         {
-            await target.SetModeAsync(mode == "IMPORT" ? "READWRITE" : mode);
+            foreach (var (subject, mode) in Enumerable.Reverse(modes).DistinctBy(one => one.Subject, StringComparer.Ordinal))
+                await target.SetModeAsync(subject, mode == Importing ? Writable : mode);
         }
     }
 
-    private static async Task<Dictionary<(string, int), (SchemaVersion Version, bool IsDeleted)>> ReadAllAsync(RegistryClient registry)
+    private async Task<List<string>> FindAliasesAsync()
+    {
+        try
+        {
+            return await source.AliasesAsync();
+        }
+        catch (RegistryException e) when (e.Status is >= 400 and < 500)
+        {
+            Warnings.Add($"Aliases may be missing, because the other registry cannot list them: {e.Message}");
+            return [];
+        }
+    }
+
+    private async Task<Dictionary<(string, int), (SchemaVersion Version, bool IsDeleted)>> ReadAllAsync(RegistryClient registry)
     {
         var all = new Dictionary<(string, int), (SchemaVersion, bool)>();
         foreach (var subject in await registry.SubjectsAsync(withDeleted: true))
         {
             // In this order, a version that is registered meanwhile does not look deleted.
-            var numbers = await registry.VersionsAsync(subject, withDeleted: true);
-            var live = await registry.FindAsync(subject) is null ? [] : await registry.VersionsAsync(subject);
+            // Karapace also lists subjects that have only a setting.
+            var numbers = await RegistryClient.UnlessMissingAsync(registry.VersionsAsync(subject, withDeleted: true)) ?? [];
+            var live = await RegistryClient.UnlessMissingAsync(registry.VersionsAsync(subject)) ?? [];
             foreach (var number in numbers)
-                all[(subject, number)] = (await registry.ReadAsync(subject, $"{number}"), !live.Contains(number));
+            {
+                var version = await registry.ReadAsync(subject, $"{number}");
+                if (version.Subject == subject)
+                    all[(subject, number)] = (version, !live.Contains(number));
+                else if (registry == source && number == numbers[0])
+                    Warnings.Add($"The versions of {subject} are not copied, because its alias for {version.Subject} hides them.");
+            }
         }
 
         return all;

@@ -50,7 +50,7 @@ internal static class TenantsCommand
     private static LogctlCommand Add(CommonOptions common)
     {
         var (name, source) = (NameArgument(), new NewPassword());
-        var adopt = new Option<bool>("--adopt") { Description = "Goes on although topics or other users' ACLs reach into the prefix." };
+        var adopt = new Option<bool>("--adopt") { Description = "Accept existing topics, subjects and ACLs under the prefix." };
         var command = new LogctlCommand(
             "create",
             "Creates a user who owns the topics, groups and transactional ids that begin with its name and a dot.",
@@ -94,7 +94,7 @@ internal static class TenantsCommand
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
-            "Deletes the password, the quotas and all ACLs of a tenant. Its topics and groups stay.",
+            "Deletes the password, the quotas and all ACLs of a tenant. Its topics, groups and schemas stay.",
             "logctl tenants delete shop --execute"
         )
         {
@@ -175,7 +175,11 @@ internal static class TenantsCommand
             from topic in (await admin.Cluster.DescribeAsync(null)).Topics.Keys
             where topic.StartsWith(prefix, StringComparison.Ordinal)
             select $"the topic {topic}";
-        if (acls.Concat(topics).FirstOrDefault() is { } overlap)
+        var subjects =
+            from subject in await admin.Registry.IsEnabledAsync() ? await admin.Registry.SubjectsAsync(withDeleted: true) : []
+            where subject.StartsWith(prefix, StringComparison.Ordinal)
+            select $"the schema subject {subject}";
+        if (acls.Concat(topics).Concat(subjects).FirstOrDefault() is { } overlap)
             throw new LogctlException($"The prefix {prefix} is not free: there is {overlap}. Choose another name, or use --adopt.");
     }
 

@@ -234,7 +234,7 @@ internal static class SchemasCommand
         );
         return new LogctlCommand(
             "import",
-            "Copies all schemas and levels of another registry, with the same ids. It can be repeated.",
+            "Copies all schemas and settings of another registry, with the same ids. It can be repeated.",
             "logctl schemas import http://old-registry:8081 --execute"
         )
         {
@@ -263,6 +263,8 @@ internal static class SchemasCommand
                     );
             }
 
+            foreach (var warning in import.Warnings)
+                await CommandContext.Errors.WriteLineAsync($"Warning: {SafeText.Escape(warning, keepsLines: false)}");
             ExecuteOption.Remind(context, execute);
         });
     }
