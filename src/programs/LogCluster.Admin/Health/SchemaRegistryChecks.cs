@@ -24,7 +24,7 @@ internal static class SchemaRegistryChecks
             return (null, []);
         if (topic.Partitions.Count > 1)
             problems.Add(new Finding.SchemasPartitioned(topic.Partitions.Count));
-        if (
+        else if (
             await admin.Configs.ReadTopicsAsync([RegistryCall.Topic], "cleanup.policy") is [var setting]
             && setting.Value?.Trim() is { } policy and not "compact"
         )
