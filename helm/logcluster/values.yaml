@@ -105,6 +105,10 @@ backup:
   lagMinutes: 5
   # You can go back so many days.
   keepDays: 7
+  # Topic name patterns to back up, with * and ?. Empty for all topics.
+  include: []
+  # Topic name patterns to omit from the backup.
+  exclude: []
   # The name of a Secret whose entry key encrypts the credentials of users. Without it the backup lacks them. Keep a copy outside the cluster.
   keySecret: ""
 

@@ -220,6 +220,8 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- $_ := set $own "logcluster.backup.url" $root.Values.backup.url -}}
 {{- $_ := set $own "logcluster.backup.lag.ms" (toString (mul ($root.Values.backup.lagMinutes | default 5) 60000)) -}}
 {{- $_ := set $own "logcluster.backup.retention.ms" (toString (mul ($root.Values.backup.keepDays | default 7) 86400000)) -}}
+{{- with $root.Values.backup.include }}{{ $_ := set $own "logcluster.backup.topics.include" (join "," .) }}{{ end -}}
+{{- with $root.Values.backup.exclude }}{{ $_ := set $own "logcluster.backup.topics.exclude" (join "," .) }}{{ end -}}
 {{- end -}}
 {{- with ($root.Values.bucket).url -}}
 {{- $_ := set $own "logcluster.remote.log.storage.url" . -}}

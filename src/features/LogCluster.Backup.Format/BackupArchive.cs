@@ -1,3 +1,7 @@
+using System.Security.Cryptography;
+using System.Text;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Format;
@@ -7,6 +11,14 @@ namespace LogCluster.Backup.Format;
 /// </summary>
 public sealed class BackupArchive(BackupRepository repository, string id)
 {
+    /// <summary>The PBKDF2 cost that also protects the credentials, so a signature is no cheaper way to guess the key.</summary>
+    private const int KeyIterations = 210_000;
+
+    private volatile Tuple<string, byte[]>? _signingKey;
+
+    /// <summary>The size of the first read of a restore point or an index. Most of them need no second request.</summary>
+    private static int FirstReadBytes => Knob.Of(256 << 10, min: RestorePointCodec.HeaderBytes);
+
     public BackupRepository Repository => repository;
 
     public string Id => id;
@@ -16,28 +28,35 @@ public sealed class BackupArchive(BackupRepository repository, string id)
     internal string TopicsPrefix => $"{id}/topics/";
 
     /// <summary>Lists the restore points, oldest first.</summary>
-    public async Task<List<RestorePointName>> ListPointsAsync() =>
+    public async Task<List<RestorePointName>> ListPointsAsync(bool isLong = false) =>
         [
-            .. (await repository.ListAsync(PointsPrefix))
+            .. (await repository.ListAsync(PointsPrefix, isLong))
                 .Select(RestorePointName.Parse)
                 .OfType<RestorePointName>()
                 .OrderBy(name => (name.Round.Epoch, name.Round.Number)),
         ];
 
-    public Task<RestorePoint> ReadAsync(RestorePointName name) => ReadMessageAsync(PointsPrefix + name);
+    public async Task<StoredPoint> ReadAsync(RestorePointName name)
+    {
+        var (point, signed, signature) = await ReadMessageAsync(PointsPrefix + name);
+        return new(name, point) { Signed = signed, Signature = signature };
+    }
+
+    /// <summary>Returns why a restore point is not authentic, as the end of a sentence; null if the key has signed it.</summary>
+    public string? FindSignatureFault(StoredPoint stored, string key) =>
+        !stored.Signature.Span.ContainsAnyExcept((byte)0) ? "the restore point is unsigned"
+        : CryptographicOperations.FixedTimeEquals(stored.Signature.Span, Sign(stored.Name, stored.Signed, key)) ? null
+        : "the restore point was modified, or was signed with another key";
 
     /// <summary>Reads the first intact restore point among these; null if all are corrupt.</summary>
     /// <param name="damage">Gets the end of a sentence for each point that is skipped.</param>
-    public async Task<(RestorePointName Name, RestorePoint Point)?> ReadFirstAsync(
-        IEnumerable<RestorePointName> names,
-        ICollection<string>? damage = null
-    )
+    public async Task<StoredPoint?> ReadFirstAsync(IEnumerable<RestorePointName> names, ICollection<string>? damage = null)
     {
         foreach (var name in names)
         {
             try
             {
-                return (name, await ReadAsync(name));
+                return await ReadAsync(name);
             }
             catch (InvalidDataException e)
             {
@@ -62,7 +81,13 @@ public sealed class BackupArchive(BackupRepository repository, string id)
         }
     }
 
-    public Task WriteAsync(RestorePointName name, RestorePoint point) => WriteMessageAsync(PointsPrefix + name, point);
+    /// <summary>Writes a restore point. One without a writer gets the format of 0.10.0, which has no signature.</summary>
+    /// <param name="key">Signs the restore point; empty for no signature.</param>
+    public Task WriteAsync(RestorePointName name, RestorePoint point, string key) =>
+        WriteMessageAsync(
+            PointsPrefix + name,
+            RestorePointCodec.Encode(point, point.Writer.Length == 0 ? null : bytes => Sign(name, bytes, key))
+        );
 
     public Task WritePackAsync(Uuid topicId, string name, ReadOnlyMemory<byte> batches) =>
         repository.PutAsync(KeyOf(topicId, name), batches);
@@ -73,41 +98,64 @@ public sealed class BackupArchive(BackupRepository repository, string id)
     public Task ConfirmAsync(Uuid topicId, Extent extent) =>
         repository.ReadAsync(KeyOf(topicId, extent.Pack), extent.Position + extent.LengthBytes - 1, new byte[1]);
 
-    /// <summary>Fills a buffer of the extent's length with its batches, and checks them.</summary>
-    public async Task ReadAsync(Uuid topicId, Extent extent, Memory<byte> destination)
-    {
-        if (destination.IsEmpty)
-            return;
-        await repository.ReadAsync(KeyOf(topicId, extent.Pack), extent.Position, destination);
-        if (Crc32C.Compute(destination.Span) != (uint)extent.Checksum)
-            throw repository.Damaged(KeyOf(topicId, extent.Pack));
-    }
-
     internal async Task<List<Extent>> ReadIndexAsync(Uuid topicId, IndexObject index) =>
-        (await ReadMessageAsync(KeyOf(topicId, index.Name))).Topics is [var topic] && topic.Id == topicId
+        (await ReadMessageAsync(KeyOf(topicId, index.Name))).Point.Topics is [var topic] && topic.Id == topicId
             ? topic.Extents
             : throw repository.Damaged(KeyOf(topicId, index.Name));
 
     internal Task WriteIndexAsync(Uuid topicId, string name, List<Extent> extents) =>
-        WriteMessageAsync(KeyOf(topicId, name), new() { Topics = [new() { Id = topicId, Extents = extents }] });
+        WriteMessageAsync(KeyOf(topicId, name), RestorePointCodec.Encode(new() { Topics = [new() { Id = topicId, Extents = extents }] }));
 
-    private string KeyOf(Uuid topicId, string name) => $"{TopicsPrefix}{topicId}/{name}";
+    internal string KeyOf(Uuid topicId, string name) => $"{TopicsPrefix}{topicId}/{name}";
 
-    private async Task<RestorePoint> ReadMessageAsync(string key)
+    /// <summary>Computes an HMAC-SHA256 that includes the object name, so an old restore point cannot be replayed as a new one.</summary>
+    private byte[] Sign(RestorePointName name, ReadOnlyMemory<byte> bytes, string key)
     {
-        var header = new byte[RestorePointCodec.HeaderBytes];
-        await repository.ReadAsync(key, 0, header);
-        var rest = new byte[RestorePointCodec.LengthOf(header) ?? throw repository.Damaged(key)];
-        await repository.ReadAsync(key, header.Length, rest);
-        return RestorePointCodec.Decode(header, rest) ?? throw repository.Damaged(key);
+        if (key.Length == 0)
+            return new byte[RestorePointCodec.SignatureBytes];
+        OpenSsl.Require();
+        if (_signingKey is not { } derived || derived.Item1 != key)
+        {
+            var salt = Encoding.UTF8.GetBytes(PointsPrefix);
+            _signingKey = derived = new(
+                key,
+                Rfc2898DeriveBytes.Pbkdf2(key, salt, KeyIterations, HashAlgorithmName.SHA512, RestorePointCodec.SignatureBytes)
+            );
+        }
+
+        using var mac = IncrementalHash.CreateHMAC(HashAlgorithmName.SHA256, derived.Item2);
+        mac.AppendData(Encoding.UTF8.GetBytes($"{name}\n"));
+        mac.AppendData(bytes.Span);
+        return mac.GetHashAndReset();
     }
 
-    private async Task WriteMessageAsync(string key, RestorePoint message)
+    private async Task<(RestorePoint Point, ReadOnlyMemory<byte> Signed, byte[] Signature)> ReadMessageAsync(string key)
     {
-        var (bytes, header) = (RestorePointCodec.Encode(message), new byte[RestorePointCodec.HeaderBytes]);
+        using var first = new PooledBuffer(FirstReadBytes);
+        var count = await repository.ReadUpToAsync(key, 0, first.Memory) - RestorePointCodec.HeaderBytes;
+        if (count < 0 || RestorePointCodec.LengthOf(first.Span) is not { } length)
+            throw repository.Damaged(key);
+        var rest = new byte[length];
+        first.Span.Slice(RestorePointCodec.HeaderBytes, Math.Min(count, length)).CopyTo(rest);
+        if (count < length)
+            await repository.ReadAsync(key, RestorePointCodec.HeaderBytes + count, rest.AsMemory(count));
+        return RestorePointCodec.Decode(first.Span, rest) ?? throw repository.Damaged(key);
+    }
+
+    private async Task WriteMessageAsync(string key, byte[] bytes)
+    {
+        var header = new byte[RestorePointCodec.HeaderBytes];
         await repository.PutAsync(key, bytes);
         await repository.ReadAsync(key, 0, header);
         if (!bytes.AsSpan().StartsWith(header))
             throw repository.Damaged(key);
     }
+}
+
+/// <summary>A restore point with its object name. <see cref="BackupArchive.FindSignatureFault"/> authenticates it.</summary>
+public sealed record StoredPoint(RestorePointName Name, RestorePoint Point)
+{
+    internal ReadOnlyMemory<byte> Signed { get; init; }
+
+    internal ReadOnlyMemory<byte> Signature { get; init; }
 }

@@ -68,6 +68,13 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
 
     public async Task ReadAsync(string key, long position, Memory<byte> destination)
     {
+        if (await ReadUpToAsync(key, position, destination) < destination.Length)
+            throw Damaged(key);
+    }
+
+    /// <summary>Fills a buffer as far as the object reaches, and returns the number of bytes.</summary>
+    public async Task<int> ReadUpToAsync(string key, long position, Memory<byte> destination)
+    {
         var count = 0;
         try
         {
@@ -78,8 +85,7 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
             throw new InvalidDataException($"{address}/{key} is missing", e);
         }
 
-        if (count < destination.Length)
-            throw Damaged(key);
+        return count;
     }
 
     public Task DeleteAsync(string key) => CallAsync(deadline => store.DeleteAsync(address.KeyPrefix + key, deadline));

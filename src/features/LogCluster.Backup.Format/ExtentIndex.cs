@@ -11,30 +11,63 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
     private static int RecentCountMax => Knob.Of(32);
 
     /// <summary>The maximum number of extents in a merged index, which is about 100 KB.</summary>
-    private static int MergedCountMax => Knob.Of(8_192, min: 4);
+    internal static int MergedCountMax => Knob.Of(8_192, min: 4);
 
-    /// <summary>Reads the live extents of the topic. Each partition's extents are in offset order.</summary>
-    public async Task<List<Extent>> ReadAsync()
+    /// <summary>Streams the live extents, one index at a time. The last page has those of the restore point itself, and no index.</summary>
+    public async IAsyncEnumerable<(IndexObject? Index, List<Extent> Extents)> ReadPagesAsync()
     {
-        var extents = new List<Extent>();
-        foreach (var index in topic.Indexes)
-            extents.AddRange(await ReadAsync(index));
-        return [.. extents, .. topic.Extents.Where(IsLive)];
+        foreach (var index in topic.Indexes.Append(null))
+            yield return (index, await ReadAsync(index));
     }
 
-    /// <summary>Reads the live extents by partition. Throws <see cref="InvalidDataException"/> if they leave an offset gap.</summary>
-    public async Task<ILookup<int, Extent>> ReadWholeAsync()
+    /// <summary>
+    /// Streams the live extents in pages, each partition's in offset order. Throws <see cref="InvalidDataException"/> at an offset gap.
+    /// </summary>
+    /// <param name="onGap">Receives each gap and its cause instead. The gap appears in the page as an extent without a pack.</param>
+    public async IAsyncEnumerable<List<Extent>> ReadWholeAsync(Action<Extent, string>? onGap = null)
     {
-        var extents = (await ReadAsync()).ToLookup(extent => extent.Partition);
-        foreach (var partition in topic.Partitions)
+        var reached = topic.Partitions.ConvertAll(partition => partition.StartOffset);
+        string? damage = null;
+        foreach (var index in topic.Indexes.Append(null))
         {
-            var reached = extents[partition.Index]
-                .Aggregate(partition.StartOffset, (end, next) => next.FromOffset <= end ? next.EndOffset : end);
-            if (reached < partition.CopiedOffset)
-                throw new InvalidDataException($"the backup lacks the offset {reached} of {topic.Name}-{partition.Index}");
+            List<Extent> stored = [];
+            try
+            {
+                stored = await ReadAsync(index);
+            }
+            catch (InvalidDataException e)
+            {
+                damage = e.Message;
+            }
+
+            var page = new List<Extent>(stored.Count);
+            foreach (var extent in stored)
+            {
+                AddGap(page, extent.Partition, extent.FromOffset);
+                page.Add(extent);
+                reached[extent.Partition] = extent.EndOffset;
+            }
+
+            if (index is null)
+                topic.Partitions.ForEach(partition => AddGap(page, partition.Index, partition.CopiedOffset));
+            yield return page;
         }
 
-        return extents;
+        void AddGap(List<Extent> page, int partition, long endOffset)
+        {
+            if (reached[partition] >= endOffset)
+                return;
+            var cause = damage ?? $"the backup lacks offset {reached[partition]} of {topic.Name}-{partition}";
+            page.Add(
+                new()
+                {
+                    Partition = partition,
+                    FromOffset = reached[partition],
+                    EndOffset = endOffset,
+                }
+            );
+            (onGap ?? throw new InvalidDataException(cause))(page[^1], cause);
+        }
     }
 
     /// <summary>Moves the topic's own extents into an index of this name, if they are many. A failure changes nothing.</summary>
@@ -58,13 +91,15 @@ public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
         topic.Extents = [];
     }
 
-    private async Task<List<Extent>> ReadAsync(IndexObject index) => (await archive.ReadIndexAsync(topic.Id, index)).FindAll(IsLive);
+    /// <summary>Reads the live extents of one index; for null, those in the restore point itself.</summary>
+    internal async Task<List<Extent>> ReadAsync(IndexObject? index) =>
+        (index is null ? topic.Extents : await archive.ReadIndexAsync(topic.Id, index)).FindAll(IsLive);
 
     /// <summary>
     /// Returns whether an extent is still needed. Generations and start offsets only increase, so an obsolete extent stays obsolete.
     /// </summary>
     private bool IsLive(Extent extent) =>
-        topic.Partitions[extent.Partition] is var partition
+        topic.Partitions.ElementAtOrDefault(extent.Partition) is { } partition
         && extent.Generation == partition.Generation
         && extent.EndOffset > partition.StartOffset;
 }

@@ -1,84 +1,144 @@
 using LogCluster.Core.Waiting;
+using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Format;
 
 /// <summary>
-/// Deletes expired restore points, and the objects that no retained restore point references.
+/// Finds the objects that the retained restore points reference (mark), reports the missing ones, and deletes all others (sweep). It
+/// streams the indexes, and stores one hash per live object. An instance serves one collection.
 /// <para>
-/// Within an epoch, a restore point inherits objects only from its predecessor. So an object that is older than the oldest retained restore
-/// point is live exactly if the first retained one of some epoch references it. Newer objects are never deleted, so rounds may continue.
+/// A restore point whose round directly follows its predecessor's references only that predecessor's objects and those of its own round. So
+/// only the first restore point of each consecutive run must be read.
 /// </para>
 /// </summary>
 public sealed class GarbageCollector(BackupArchive archive)
 {
-    private const int DeletionsAtOnce = 4;
+    private const int DeletionsAtOnce = 16;
 
-    /// <summary>
-    /// Collects garbage, retaining the last restore point at or before a time and all later ones. Returns the oldest retained one.
-    /// </summary>
-    public async Task<RestorePointName?> RunAsync(long keptFromMs)
+    private readonly Dictionary<Uuid, Marks> _topics = [];
+    private readonly HashSet<RoundId> _unreadRounds = [];
+
+    /// <summary>The number of referenced objects that are missing, and of unreadable indexes. Valid after the sweep.</summary>
+    public int MissingCount => _topics.Values.Sum(marks => marks.Unseen.Count + marks.Unreadable.Count);
+
+    /// <summary>Why a deletion has failed; null if none has. After a failure the collector deletes nothing, but still checks.</summary>
+    public string? Problem { get; private set; }
+
+    /// <summary>Marks the objects of the retained restore points, which are in write order.</summary>
+    public async Task MarkAsync(IEnumerable<RestorePointName> retained, StoredPoint newest)
     {
-        var names = await archive.ListPointsAsync();
-        // A clock that was set back gives a new point an old time.
-        var oldCount = names.TakeWhile(name => name.TimeMs <= keptFromMs).Count();
-        if (await archive.ReadFirstAsync(names.Take(oldCount).Reverse()) is not var (oldest, _))
-            return names.FirstOrDefault();
-        var needed = new List<RestorePoint.SavedTopic>();
-        foreach (var epoch in names.SkipWhile(name => name != oldest).GroupBy(name => name.Round.Epoch))
-            needed.AddRange(
-                (await archive.ReadFirstAsync(epoch))?.Point.Topics
-                    ?? throw new InvalidDataException($"the point {epoch.First()} is damaged")
-            );
-
-        var newest = ((await archive.ReadFirstAsync(names.TakeLast(1)))?.Point.Topics ?? []).ToLookup(
-            topic => $"{topic.Id}/",
-            StringComparer.Ordinal
-        );
-
-        // Restore points are deleted first, so that none ever references a deleted object.
-        Invariant.Check(names.TrueForAll(name => !name.Round.IsBefore(oldest.Round) || (name.TimeMs <= keptFromMs && name != names[^1])));
-        await DeleteAsync(archive.PointsPrefix, oldest.Round, live: []);
-        var byPrefix = needed.ToLookup(topic => $"{topic.Id}/", StringComparer.Ordinal);
-        foreach (var prefix in (await archive.Repository.ListAsync(archive.TopicsPrefix, isLong: true)).Where(name => name.EndsWith('/')))
+        // These contain the only copies of deleted topics, so all of their objects are checked.
+        var lastCopies = newest.Point.Deleted.Select(item => item.TimeMs).ToHashSet();
+        RoundId? covered = null;
+        foreach (var name in retained)
         {
-            if (await TryListReferencedAsync(byPrefix[prefix]) is not { } live)
-                continue;
-            // Checks the inheritance rule independently: the newest restore point must not lose an object.
-            var inUse = await TryListReferencedAsync(newest[prefix]) ?? [];
-            Invariant.Check(!inUse.Any(name => IsGarbage(name, oldest.Round, live)));
-            await DeleteAsync(archive.TopicsPrefix + prefix, oldest.Round, live);
+            var follows = covered == name.Round with { Number = name.Round.Number - 1 };
+            var stored =
+                name == newest.Name ? newest
+                : follows && !lastCopies.Contains(name.TimeMs) ? null
+                : await archive.ReadFirstAsync([name]);
+            covered = follows || stored is not null ? name.Round : null;
+            if (stored is null)
+                _unreadRounds.Add(name.Round);
+            foreach (var topic in stored?.Point.Topics ?? [])
+                await MarkAsync(topic);
         }
-
-        return oldest;
     }
 
-    /// <summary>
-    /// Returns the objects that these versions of a topic reference; null if an index is corrupt, so that nothing is deleted.
-    /// </summary>
-    private async Task<HashSet<string>?> TryListReferencedAsync(IEnumerable<RestorePoint.SavedTopic> versions)
+    /// <summary>Deletes restore points. Call it before the sweep, so that no restore point references a deleted object.</summary>
+    public Task DeletePointsAsync(IEnumerable<RestorePointName> names) =>
+        DeleteAsync(archive.PointsPrefix, names.Select(name => $"{name}"));
+
+    /// <summary>Deletes the unmarked objects from before a round. A topic with an unreadable index loses none.</summary>
+    /// <param name="horizon">Null only checks for missing objects.</param>
+    public async Task SweepAsync(RoundId? horizon)
     {
-        var names = new HashSet<string>(StringComparer.Ordinal);
-        try
+        foreach (var directory in await archive.Repository.ListAsync(archive.TopicsPrefix, isLong: true))
         {
-            foreach (var topic in versions)
+            if (!directory.EndsWith('/') || !Uuid.TryParse(directory[..^1], out var id))
+                continue;
+            var marks = _topics.GetValueOrDefault(id) ?? new();
+            var names = await archive.Repository.ListAsync(archive.TopicsPrefix + directory, isLong: true);
+            var garbage = names.FindAll(name => marks.Unreadable.Count == 0 && !marks.Unseen.Contains(HashOf(name)) && IsOld(name));
+            marks.Unseen.ExceptWith(names.Select(HashOf));
+            await DeleteAsync(archive.TopicsPrefix + directory, garbage);
+        }
+
+        bool IsOld(string name) =>
+            horizon is not null && RoundId.Of(name) is { } round && round.IsBefore(horizon) && !_unreadRounds.Contains(round);
+    }
+
+    /// <summary>Returns the partitions of a marked topic that need a missing object. Valid after the sweep.</summary>
+    public async Task<HashSet<int>> FindDamagedAsync(SavedTopic topic)
+    {
+        var (marks, damaged) = (_topics[topic.Id], new HashSet<int>());
+        if (topic.Indexes.Exists(index => marks.Unreadable.Contains(index.Name)))
+            return [.. topic.Partitions.Select(partition => partition.Index)];
+        if (marks.Unseen.Count == 0)
+            return damaged;
+        await foreach (var page in new ExtentIndex(archive, topic).ReadWholeAsync((gap, _) => damaged.Add(gap.Partition)))
+            damaged.UnionWith(page.Where(extent => marks.Unseen.Contains(HashOf(extent.Pack))).Select(extent => extent.Partition));
+        return damaged;
+    }
+
+    /// <summary>Computes FNV-1a. A collision never deletes a live object.</summary>
+    private static ulong HashOf(string name)
+    {
+        var hash = 14_695_981_039_346_656_037;
+        foreach (var character in name)
+            hash = unchecked((hash ^ character) * 1_099_511_628_211);
+        return hash;
+    }
+
+    /// <summary>Returns whether every extent that is obsolete in one version of a topic is also obsolete in the next.</summary>
+    private static bool Advances(SavedTopic before, SavedTopic after) =>
+        before
+            .Partitions.Zip(after.Partitions)
+            .All(pair => (pair.First.Generation, pair.First.StartOffset).CompareTo((pair.Second.Generation, pair.Second.StartOffset)) <= 0);
+
+    private async Task MarkAsync(SavedTopic topic)
+    {
+        if (!_topics.TryGetValue(topic.Id, out var marks))
+            _topics[topic.Id] = marks = new();
+        var marked = marks.Last is { } last && Advances(last, topic) ? last.Indexes : [];
+        foreach (var index in topic.Indexes.ExceptBy(marked.Select(one => one.Name), one => one.Name, StringComparer.Ordinal).Append(null))
+        {
+            try
             {
-                names.UnionWith(topic.Indexes.Select(index => index.Name));
-                names.UnionWith((await new ExtentIndex(archive, topic).ReadAsync()).Select(extent => extent.Pack));
+                var extents = await new ExtentIndex(archive, topic).ReadAsync(index);
+                marks.Unseen.UnionWith(extents.Where(extent => extent.LengthBytes > 0).Select(extent => HashOf(extent.Pack)));
+                if (index is not null)
+                    marks.Unseen.Add(HashOf(index.Name));
+            }
+            catch (InvalidDataException)
+            {
+                marks.Unreadable.Add(index!.Name);
             }
         }
-        catch (InvalidDataException)
-        {
-            return null;
-        }
 
-        return names;
+        marks.Last = topic;
     }
 
-    private static bool IsGarbage(string name, RoundId firstKept, HashSet<string> live) =>
-        RoundId.Of(name)?.IsBefore(firstKept) == true && !live.Contains(name);
+    private async Task DeleteAsync(string prefix, IEnumerable<string> names)
+    {
+        try
+        {
+            if (Problem is null)
+                await names.ForEachAsync(DeletionsAtOnce, name => archive.Repository.DeleteAsync(prefix + name));
+        }
+        catch (IOException e)
+        {
+            Problem = e.Message;
+        }
+    }
 
-    private async Task DeleteAsync(string prefix, RoundId firstKept, HashSet<string> live) =>
-        await (await archive.Repository.ListAsync(prefix, isLong: true))
-            .Where(name => IsGarbage(name, firstKept, live))
-            .ForEachAsync(DeletionsAtOnce, name => archive.Repository.DeleteAsync(prefix + name));
+    private sealed class Marks
+    {
+        /// <summary>The hashes of the live objects that no listing has shown yet.</summary>
+        public HashSet<ulong> Unseen { get; } = [];
+
+        public HashSet<string> Unreadable { get; } = new(StringComparer.Ordinal);
+
+        public SavedTopic? Last { get; set; }
+    }
 }

@@ -3,10 +3,15 @@ using System.IO.Compression;
 
 namespace LogCluster.Backup.Format;
 
-/// <summary>Encodes a restore point or an index: "LCB1", the payload length and CRC-32C (big-endian), then the gzipped message.</summary>
+/// <summary>
+/// Encodes a restore point or an index: a magic number, the payload length and CRC-32C (big-endian), then the payload. After "LCB1" the
+/// payload is the gzipped message. After "LCB2", which release 0.10.0 cannot read, a signature follows the message; it is zero without a
+/// key.
+/// </summary>
 internal static class RestorePointCodec
 {
     public const int HeaderBytes = 12;
+    public const int SignatureBytes = 32;
     private const int LengthAt = 4;
     private const int ChecksumAt = 8;
 
@@ -15,15 +20,19 @@ internal static class RestorePointCodec
 
     private static ReadOnlySpan<byte> Magic => "LCB1"u8;
 
-    public static byte[] Encode(RestorePoint point)
+    private static ReadOnlySpan<byte> SignedMagic => "LCB2"u8;
+
+    /// <param name="sign">Returns the signature of the gzipped message; null for the format of 0.10.0.</param>
+    public static byte[] Encode(RestorePoint point, Func<ReadOnlyMemory<byte>, byte[]>? sign = null)
     {
         using var output = new MemoryStream();
         output.Position = HeaderBytes;
         using (var packing = new GZipStream(output, CompressionLevel.Fastest, leaveOpen: true))
             packing.Write(VersionPrefix.Encode(point));
+        output.Write(sign?.Invoke(output.GetBuffer().AsMemory(HeaderBytes..(int)output.Length)));
         var bytes =
             output.Length <= BytesMax ? output.ToArray() : throw new IOException("the state of the cluster is too large for a point");
-        Magic.CopyTo(bytes);
+        (sign is null ? Magic : SignedMagic).CopyTo(bytes);
         BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(LengthAt), bytes.Length - HeaderBytes);
         BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(ChecksumAt), Crc32C.Compute(bytes.AsSpan(HeaderBytes)));
         return bytes;
@@ -31,18 +40,22 @@ internal static class RestorePointCodec
 
     /// <summary>Returns the payload length in bytes; null if the header is corrupt.</summary>
     public static int? LengthOf(ReadOnlySpan<byte> header) =>
-        header.StartsWith(Magic) && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and <= BytesMax and var length
+        (header.StartsWith(Magic) || header.StartsWith(SignedMagic))
+        && BinaryPrimitives.ReadInt32BigEndian(header[LengthAt..]) is > 0 and <= BytesMax and var length
             ? length
             : null;
 
-    /// <summary>Verifies and decodes an object; null if it is corrupt.</summary>
-    public static RestorePoint? Decode(ReadOnlySpan<byte> header, byte[] rest)
+    /// <summary>Verifies the checksum of an object, and decodes it; null if it is corrupt.</summary>
+    public static (RestorePoint Point, ReadOnlyMemory<byte> Signed, byte[] Signature)? Decode(ReadOnlySpan<byte> header, byte[] rest)
     {
-        if (Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
+        var length = rest.Length - (header.StartsWith(SignedMagic) ? SignatureBytes : 0);
+        if (length < 0 || Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
             return null;
-        using var unpacking = new GZipStream(new MemoryStream(rest), CompressionMode.Decompress);
+        using var unpacking = new GZipStream(new MemoryStream(rest, 0, length), CompressionMode.Decompress);
         using var plain = new MemoryStream();
         unpacking.CopyTo(plain);
-        return VersionPrefix.Decode<RestorePoint>(plain.GetBuffer().AsMemory(0, (int)plain.Length));
+        return VersionPrefix.Decode<RestorePoint>(plain.GetBuffer().AsMemory(0, (int)plain.Length)) is { } point
+            ? (point, rest.AsMemory(0, length), rest[length..])
+            : null;
     }
 }

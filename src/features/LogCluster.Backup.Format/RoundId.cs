@@ -27,5 +27,13 @@ public sealed record RestorePointName(RoundId Round, long TimeMs)
     public static RestorePointName? Parse(string name) =>
         RoundId.Of(name) is { } round && RoundId.NumberOf(name.Split('-')[^1]) is { } timeMs ? new(round, timeMs) : null;
 
+    /// <summary>
+    /// Returns the restore points at or before a time, best match first. After a clock jump, time order differs from write order.
+    /// </summary>
+    /// <param name="names">In write order.</param>
+    /// <param name="atMs">-1 selects the most recently written restore point.</param>
+    public static IEnumerable<RestorePointName> AtOrBefore(IEnumerable<RestorePointName> names, long atMs) =>
+        atMs < 0 ? names.Reverse() : names.Reverse().Where(name => name.TimeMs <= atMs).OrderByDescending(name => name.TimeMs);
+
     public override string ToString() => $"{Round}-{TimeMs}";
 }

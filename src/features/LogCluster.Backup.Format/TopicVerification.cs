@@ -1,5 +1,4 @@
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Waiting;
 using LogCluster.Records;
 
 namespace LogCluster.Backup.Format;
@@ -9,7 +8,7 @@ namespace LogCluster.Backup.Format;
 /// <param name="Damage">The end of a sentence for each object that is missing or damaged.</param>
 public sealed record TopicVerification(long RecordCount, long SizeBytes, IReadOnlyList<string> Damage)
 {
-    private const int ReadsAtOnce = 4;
+    private const int MemoryBytes = 64 << 20;
 
     /// <summary>
     /// Checks that the extents cover each offset, that each has its checksum, and that its batches have theirs and are in order. Throws
@@ -18,45 +17,31 @@ public sealed record TopicVerification(long RecordCount, long SizeBytes, IReadOn
     public static async Task<TopicVerification> RunAsync(BackupArchive archive, RestorePoint.SavedTopic topic)
     {
         var damage = new SortedSet<string>(StringComparer.Ordinal);
-        var recordCount = 0L;
-        List<RestorePoint.Extent> extents = [];
-        await TryAsync(async () =>
-            extents = [.. (await new ExtentIndex(archive, topic).ReadWholeAsync()).SelectMany(partition => partition)]
-        );
-        await extents.ForEachAsync(ReadsAtOnce, extent => TryAsync(() => ReadAsync(extent)));
-        return new(recordCount, extents.Sum(extent => (long)extent.LengthBytes), [.. damage]);
-
-        async Task ReadAsync(RestorePoint.Extent extent)
+        var (recordCount, sizeBytes) = (0L, 0L);
+        var reader = new ExtentReader(archive, topic.Id, new MemoryBudget("verify", MemoryBytes));
+        await foreach (var page in new ExtentIndex(archive, topic).ReadWholeAsync((_, cause) => damage.Add(cause)))
         {
-            using var buffer = new PooledBuffer(extent.LengthBytes);
-            await archive.ReadAsync(topic.Id, extent, buffer.Memory);
-            Interlocked.Add(ref recordCount, CountRecords(buffer.Span, extent));
-        }
-
-        async Task TryAsync(Func<Task> check)
-        {
-            try
+            await foreach (var (extent, batches, problem) in reader.ReadAsync(page))
             {
-                await check();
-            }
-            catch (InvalidDataException e)
-            {
-                lock (damage)
-                    damage.Add(e.Message);
+                sizeBytes += extent.LengthBytes;
+                if (problem is null && CountRecords(batches.Span, extent) is { } count)
+                    recordCount += count;
+                else
+                    damage.Add(problem ?? $"{extent.Pack} has a damaged batch after offset {extent.FromOffset}");
             }
         }
+
+        return new(recordCount, sizeBytes, [.. damage]);
     }
 
-    private static long CountRecords(ReadOnlySpan<byte> batches, RestorePoint.Extent extent)
+    private static long? CountRecords(ReadOnlySpan<byte> batches, RestorePoint.Extent extent)
     {
         var (count, nextOffset) = (0L, 0L);
         while (!batches.IsEmpty)
         {
             var isSound = RecordBatchView.TryRead(batches, out var batch) == BatchReadStatus.Complete && batch.IsCrcValid();
             if (!isSound || batch.BaseOffset < nextOffset || batch.LastOffset < extent.FromOffset || batch.LastOffset >= extent.EndOffset)
-                throw new InvalidDataException(
-                    $"{extent.Pack} has a damaged batch after the offset {Math.Max(nextOffset, extent.FromOffset)}"
-                );
+                return null;
             count += batch.Header.IsControl ? 0 : batch.Header.RecordCount;
             nextOffset = batch.Header.NextOffset;
             batches = batches[batch.SizeBytes..];

@@ -26,11 +26,20 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.ReadGroupOffsets, request => Coordinators.ReadGroupOffsetsAsync(request.Shard));
         AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
         AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
+        AddStep(RpcCalls.ReadAllGroupOffsets, request => Coordinators.ReadAllGroupOffsetsAsync(request.Shards));
+        AddStep(RpcCalls.PauseCommits, request => Coordinators.PauseCommitsAsync(request));
+        AddStep(RpcCalls.ResumeCommits, request =>
+            Task.FromResult(new ResumeCommitsResponse { WasPaused = Node.Transactions.Commits.Resume(request.LeaseId) })
+        );
         AddStep(RpcCalls.CaptureStateOffsets, request => Marks.CaptureStateOffsetsAsync(request));
         AddStep(RpcCalls.CaptureEndOffsets, request => Marks.CaptureEndOffsetsAsync(request));
         AddStep(RpcCalls.UploadPack, request => PackWriter.CopyAsync(Node, request));
-        AddStep(RpcCalls.AppendRestoredBatches, request => new LogRestorer(Node, request).FillAsync());
-        AddStep(RpcCalls.FinishLog, request => new LogRestorer(Node, request).FinishAsync());
+        AddStep(RpcCalls.AppendRestoredBatches, request => new ExtentRestorer(Node).AppendAsync(request));
+        AddStep(RpcCalls.RestoreExtents, request => new ExtentRestorer(Node).AppendAsync(request));
+        AddStep(RpcCalls.DescribeDiskSpace, _ => Task.FromResult(new ExtentRestorer(Node).DescribeSpace()));
+        AddStep(RpcCalls.FinishLog, request =>
+            new LogRestorer(Node, request.TargetId, request.Partition).FinishAsync(request.ReservedSchemaId)
+        );
         AddStepWithoutResult(RpcCalls.UpdateBackedUpOffsets, request => Marks.ReleaseAsync(request));
         AddStepWithoutResult(RpcCalls.RestoreGroupOffsets, request => Coordinators.WritePositionsAsync(request.Positions));
         AddStepWithoutResult(RpcCalls.RestoreShareState, request => Coordinators.WriteShareAsync(request.Share));

@@ -30,12 +30,19 @@ public sealed class BackupService
     {
         (_node, _authorizer) = (node, authorizer);
         var steps = new StepSender(node, handlers, openRouter);
-        (_backups, _restores) = (new(node, steps), new(node, steps));
+        _restores = new(node, steps);
+        _backups = new(node, steps, () => Restore is { IsRunning: true } report && report.BackupId == node.BackupId ? report.TimeMs : null);
         _status = new(node, _backups);
     }
 
     /// <summary>The age of the last complete restore point; null unless this broker coordinates a backup.</summary>
     public long? AgeMs => _node.IsCoordinator && _node.Address.Length > 0 ? _status.AgeMs : null;
+
+    /// <summary>The number of objects that retained restore points lack; null unless this broker coordinates a backup.</summary>
+    public int? MissingCount => AgeMs is null ? null : _backups.Maintenance.MissingCount;
+
+    /// <summary>The report of the running or last restore that this broker has coordinated; null without one.</summary>
+    public BackupResponse.RestoreReport? Restore => _restores.Report;
 
     internal BackupContext Context => _node;
 
@@ -59,7 +66,9 @@ public sealed class BackupService
             _authorizer.Audit.Changed(sender.Caller, sender.Request, change);
         var seesAll = access.Allows(AclOperation.Alter, Resource.Cluster);
         if (response.Restore is null)
-            response.Status = _status.Describe(topic => seesAll || access.Allows(AclOperation.Describe, Resource.Topic(topic)));
+            response.Status = _status.Describe(topic =>
+                seesAll || (topic.Length > 0 && access.Allows(AclOperation.Describe, Resource.Topic(topic)))
+            );
         return response;
     }
 
@@ -76,11 +85,16 @@ public sealed class BackupService
                 await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.Prefix + "url", ""));
                 return "stopped the backup";
             case BackupAction.BackUpNow:
-                _backups.Wake(
+                _backups.Request(
                     _node.Address.Length > 0
                         ? request.Topics
                         : throw new InvalidDataException("the backup is off; turn it on with logctl backup start")
                 );
+                return null;
+            case BackupAction.List:
+                if (_node.Address.Length == 0)
+                    throw new InvalidDataException("the backup is off; specify the repository: logctl backup list ADDRESS");
+                response.Points = await PointHistory.ListAsync(_node.Repositories.At(_node.Address), request.BackupId);
                 return null;
             case BackupAction.PreviewRestore:
                 response.Restore = await _restores.PreviewAsync(request);
@@ -112,20 +126,26 @@ public sealed class BackupService
             throw new InvalidDataException("the backup needs an address: s3://BUCKET/PREFIX, or a directory");
         if (request.Key.Length is > 0 and < KeyLengthMin)
             throw new InvalidDataException($"the key needs at least {KeyLengthMin} characters");
+        if ((request.Include ?? request.Exclude) is not null && !_node.IsFinalized)
+            throw new InvalidDataException("--include and --exclude require a finalized upgrade; run logctl cluster finalize");
         var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");
         try
         {
-            await repository.ListAsync("");
-            await repository.PutAsync(probe, new byte[1]);
-            await repository.ReadAsync(probe, 0, new byte[1]);
-            await repository.DeleteAsync(probe);
+            var backups = await repository.ListAsync("");
+            // A full repository must still accept a shorter retention.
+            if (address != _node.Address && !(request.RetentionMs > 0 && backups.Contains($"{_node.BackupId}/")))
+            {
+                await repository.PutAsync(probe, new byte[1]);
+                await repository.ReadAsync(probe, 0, new byte[1]);
+                await repository.DeleteAsync(probe);
+            }
         }
         catch (IOException e)
         {
             throw new InvalidDataException($"on broker {_node.Self}, {e.Message}", e);
         }
 
-        (string Key, string Value)[] settings =
+        (string Key, string? Value)[] settings =
         [
             ("url", address),
             ("key", request.Key),
@@ -133,12 +153,12 @@ public sealed class BackupService
             ("retention.ms", $"{request.RetentionMs}"),
             ("max.bytes.per.second", $"{request.BytesPerSecond}"),
         ];
-        var given = settings.Where(setting => setting.Value is not ("" or "-1"));
-        _status.SinceMs = _node.Runtime.WallClockMs;
-        await _node.ConfigureAsync(
-            [ConfigResource.AllBrokers],
-            given.Select(setting => (BackupKeys.Prefix + setting.Key, (string?)setting.Value))
-        );
+        (string Key, string? Value)[] patterns = [("topics.include", request.Include), ("topics.exclude", request.Exclude)];
+        var given = settings
+            .Where(setting => setting.Value is not ("" or "-1"))
+            .Concat(patterns.Where(setting => setting.Value is not null));
+        _status.SinceMs = _node.Time.MonotonicMs();
+        await _node.ConfigureAsync([ConfigResource.AllBrokers], given.Select(setting => (BackupKeys.Prefix + setting.Key, setting.Value)));
         return repository;
     }
 
@@ -152,7 +172,7 @@ public sealed class BackupService
             await Task.Delay(WatchInterval, _node.Time, _node.Stopping);
             if (Inputs() is var inputs && inputs != seen)
             {
-                (seen, _status.SinceMs) = (inputs, _node.Runtime.WallClockMs);
+                (seen, _status.SinceMs) = (inputs, _node.Time.MonotonicMs());
                 _backups.Wake();
             }
 
@@ -162,6 +182,14 @@ public sealed class BackupService
             wasFull = isFull;
         }
 
-        (bool, string, long, string?) Inputs() => (_node.IsCoordinator, _node.Address, _node.Config.BackupLagMs, _node.Config.BackupKey);
+        (bool, string, long, long, string?, bool) Inputs() =>
+            (
+                _node.IsCoordinator,
+                _node.Address,
+                _node.Config.BackupLagMs,
+                _node.Config.BackupRetentionMs,
+                _node.Config.BackupKey,
+                _node.IsFinalized
+            );
     }
 }

@@ -12,6 +12,15 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
 {
     private readonly StateBuilder _builder = new();
 
+    /// <summary>The highest schema id in the backup; 0 without schemas.</summary>
+    public int HighestId => _builder.Build(nextOffset: 0).HighestId;
+
+    /// <summary>New schemas must get higher ids than this after the restore; 0 for no such limit.</summary>
+    public int ReservedId { get; set; }
+
+    /// <summary>Returns the record after which the registry assigns only higher ids.</summary>
+    public static StateRecord Reserve(int id) => RegistryRecords.Of("NOOP", $"{RegistryRecords.RetiredPrefix}{id}", new() { ["id"] = id });
+
     /// <summary>Applies the next batches of the saved <c>_schemas</c>.</summary>
     public void Add(ReadOnlySpan<byte> batches)
     {
@@ -53,6 +62,8 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
             }
         }
 
+        if (missing.Count > 0 && present.HighestId < ReservedId)
+            missing.Add((ReservedId, Reserve(ReservedId)));
         return [.. missing.OrderByDescending(one => one.Id).Select(one => one.Record)];
     }
 

@@ -106,6 +106,8 @@ public static class EventIds
     public const int BackupHoldEnded = 3062;
     public const int TopicRestored = 3063;
     public const int RestoreFailed = 3064;
+    public const int BackupForked = 3065;
+    public const int BackupDamaged = 3066;
 
     // 4000: replication. The leader of a partition logs the changes of its ISR.
     public const int IsrShrunk = 4001;

@@ -68,9 +68,12 @@ public static class FindingText
             Finding.BackupAge => "the first copy of the backup is not complete yet",
             Finding.BackupHeldUp f => $"the backup is {(f.IsLate ? "late" : "held up")}, because {f.Problem ?? "it has much to copy"}. "
                 + "See: logctl backup status",
+            Finding.BackupDamaged { AffectsLatest: true } => "backup objects are missing or corrupt, and are being uploaded again",
+            Finding.BackupDamaged f => $"earlier restore points lack {Plural.Of(f.MissingCount, "object")}. "
+                + "Check the bucket's lifecycle rules, and run: logctl backup verify ADDRESS --at TIME",
             Finding.BackupWithoutKey => "the backup has no key, so it lacks the passwords. Add one: logctl backup start --key-file FILE",
             Finding.RestoreIncomplete f => $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, "
-                + "and the backup deletes no old points. Repeat its command to go on, or give it up: logctl restore cancel",
+                + "and its restore point does not expire. Repeat its command to go on, or give it up: logctl restore cancel",
             Finding.RestoreUnreleased f => $"nothing expires in the restored {Excerpt.OfNames([.. f.Topics])} until you agree: "
                 + "logctl restore release",
             Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",

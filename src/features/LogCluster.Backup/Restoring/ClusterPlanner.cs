@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+using System.Globalization;
 using LogCluster.Backup.Runtime;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
@@ -28,6 +30,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         if (isNewCluster)
             plan.BrokerSettings.AddRange(saved.Where(setting => setting.Key != HostsKey));
         PlanVirtualHosts(ConfigDefinition.SplitList(saved.Find(setting => setting.Key == HostsKey).Value ?? ""));
+        PlanTopicDefaults(saved.ToImmutableSortedDictionary(one => one.Key, one => one.Value ?? "", StringComparer.Ordinal), isNewCluster);
         if (!Selection.IsWide)
             return;
         var permissions = Selection.Metadata.FindAll(IsInScope);
@@ -36,6 +39,53 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         else if (plan.Request.WithUsers < 0 && permissions.Count + plan.Point.UserCount > 0)
             plan.Report.Notes.Add("Users, ACLs and quotas stay as they are. To add those of the backup, use --with-users.");
     }
+
+    /// <summary>Turns the saved broker defaults into overrides of the restored topics, where this cluster's defaults differ.</summary>
+    private void PlanTopicDefaults(ImmutableSortedDictionary<string, string> saved, bool isNewCluster)
+    {
+        var none = TopicConfigs.NoOverrides;
+        var source = new TopicConfigs(NodeConfig.Defaults.WithDynamic(none, saved), none);
+        var target = new TopicConfigs(
+            isNewCluster ? node.Config.WithDynamic(none, image.ConfigsOf(ConfigResource.AllBrokers).SetItems(saved)) : node.Config,
+            none
+        );
+        // The minimum ISR size depends on the size of this cluster.
+        var defaults = ConfigTable
+            .Of(ConfigScope.Topic)
+            .Where(key => key.Name != "min.insync.replicas" && key.Synonyms.Any(saved.ContainsKey))
+            .Select(key => (key.Name, Value: source.Text(key.Name)!))
+            .UnionBy(
+                plan.Point.TopicDefaults.Where(one => SavedMetadata.RetentionKeys.Contains(one.Name, StringComparer.Ordinal))
+                    .Select(one => (one.Name, one.Value)),
+                one => one.Name,
+                StringComparer.Ordinal
+            )
+            .Where(one => one.Value != target.Text(one.Name) && !RetainsLess(one.Name, one.Value, target))
+            .ToList();
+        var applied = new SortedSet<string>(StringComparer.Ordinal);
+        foreach (var topic in plan.Topics)
+        {
+            foreach (var (name, value) in defaults.FindAll(one => !topic.Settings.Exists(own => own.Name == one.Name)))
+            {
+                topic.Settings.Add(ConfigResource.Topic(topic.Name).ToRecord(name, value));
+                applied.Add($"{name}={value}");
+            }
+        }
+
+        if (applied.Count > 0)
+            plan.Report.Notes.Add($"The restored topics get the saved broker defaults as topic settings: {string.Join(", ", applied)}.");
+        var current = image.ConfigsOf(ConfigResource.AllBrokers);
+        var differing = saved.Keys.Where(key => key != HostsKey && saved[key] != current.GetValueOrDefault(key)).ToList();
+        if (!isNewCluster && Selection.Scope == RestoreScope.All && differing.Count > 0)
+            plan.Report.Notes.Add($"The cluster is in use, so these broker settings are not restored: {string.Join(", ", differing)}.");
+    }
+
+    /// <summary>Returns whether a saved limit would delete records sooner than the current one. A negative limit is unlimited.</summary>
+    private static bool RetainsLess(string key, string saved, TopicConfigs target) =>
+        SavedMetadata.RetentionKeys.Contains(key, StringComparer.Ordinal)
+        && long.TryParse(saved, CultureInfo.InvariantCulture, out var limit)
+        && limit >= 0
+        && (target.Long(key) < 0 || limit < target.Long(key));
 
     private void PlanVirtualHosts(string[] saved)
     {
@@ -68,12 +118,45 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             return [];
         }
 
-        if ((plan.Request.Key.Length > 0 ? plan.Request.Key : node.Config.BackupKey) is not { Length: > 0 } key)
-            throw new InvalidDataException(
-                "the users of this backup are encrypted; give --key-file, or leave them out with --without-users"
-            );
-        return SavedMetadata.CredentialsOf(plan.Point, key)
-            ?? throw new InvalidDataException("the key does not fit the users of this backup");
+        if (plan.Key.Length == 0)
+        {
+            plan.Report.Notes.Add("User credentials are not restored without the key. Add --key-file, or --without-users.");
+            return [];
+        }
+
+        return SavedMetadata.CredentialsOf(plan.Point, plan.Key)
+            ?? throw new InvalidDataException("the key does not decrypt the user credentials; check --key-file, or add --without-users");
+    }
+
+    /// <summary>Describes the saved users, ACLs and quotas in the scope that the cluster lacks.</summary>
+    public IEnumerable<string> FindMissingAccess()
+    {
+        if (!Selection.IsWide || plan.Request.WithUsers == 0)
+            yield break;
+        const string Remedy = "Use --with-users to restore them, or --without-users to omit them.";
+        var users = image.Credentials.Users;
+        // A restore point of 0.10.0 has only the number of users.
+        var userCount = Math.Max(
+            plan.Point.UserHashes.Except(users.Keys.Select(SavedMetadata.HashOf))
+                .Count(hash => Selection.Scope == RestoreScope.All || hash == SavedMetadata.HashOf(plan.Request.Name)),
+            Selection.Scope == RestoreScope.All ? plan.Point.UserCount - users.Count : 0
+        );
+        if (userCount > 0 && !plan.Point.Credentials.IsEmpty)
+            yield return $"The cluster lacks the credentials of {Plural.Of(userCount, "user")}, which require the key. {Remedy}";
+        var (saved, acls) = (Selection.Metadata.FindAll(IsInScope), image.Acls.ById.Values.ToHashSet());
+        foreach (
+            var missing in saved
+                .OfType<AccessControlEntryRecord>()
+                .Where(acl => !acls.Contains(AclImage.AclOf(acl)))
+                .CountBy(acl => acl.Principal, StringComparer.Ordinal)
+        )
+            yield return $"The cluster lacks {Plural.Of(missing.Value, "ACL")} of {missing.Key}. {Remedy}";
+        if (
+            saved.OfType<ClientQuotaRecord>().Count(quota => image.Quotas.Find(QuotaImage.EntityOf(quota), quota.Key) is null)
+            is > 0
+                and var count
+        )
+            yield return $"The cluster lacks {Plural.Of(count, "quota")}. {Remedy}";
     }
 
     private bool IsInScope(IMetadataRecord record)

@@ -1,72 +1,165 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
+using LogCluster.Metadata.Controllers;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
-/// <summary>Restores the records of partitions through their leaders, within the throughput limit of the restore. Thread-safe.</summary>
-internal sealed class RecordRestore(BackupContext node, StepSender steps, RestorePlan plan, Retries retries)
+/// <summary>
+/// Restores the records of one topic through its leaders. It streams the extents in the order of their packs, so each leader reads a pack
+/// once for all of its partitions. If a failover lowers a log end offset, it streams them again from there. An instance serves one topic.
+/// </summary>
+internal sealed class RecordRestore(
+    BackupContext node,
+    StepSender steps,
+    RestorePlan plan,
+    PlannedTopic topic,
+    Retries retries,
+    Pacer pacer
+)
 {
-    private readonly Pacer _pacer = new(() => RateOf(node, plan), node.Time);
+    /// <summary>The extents that fit into a single-partition step of 0.10.0, and into its timeout.</summary>
+    private const int LegacyExtentsPerStep = 16;
 
-    private static int StepBytes => Knob.Of(64 << 20);
+    private const int ListedGapsMax = 1_000;
 
-    private static int ExtentsPerStep => Knob.Of(64);
+    private readonly long[] _reached = [.. topic.Saved.Partitions.Select(saved => saved.StartOffset)];
+    private int _gapCount;
 
-    /// <summary>Fills and completes one partition. Each step resumes at the reported log end offset, which a failover may lower.</summary>
-    public async Task FillAsync(PlannedTopic topic, SavedPartition saved, List<Extent> extents)
+    private static int StepBytes => Knob.Of(512 << 20);
+
+    private TopicImage Target => node.Image.FindTopic(topic.Id) ?? throw new InvalidDataException("it was deleted during its restore");
+
+    public static long RateOf(BackupContext node, RestorePlan plan) =>
+        plan.Request.BytesPerSecond > 0 ? plan.Request.BytesPerSecond : node.Config.BackupMaxBytesPerSecond;
+
+    public async Task RunAsync()
     {
         Invariant.Check(!topic.Id.IsZero);
-        var (reached, isFinished) = (saved.StartOffset, false);
-        while (!isFinished)
+        if (topic.Saved.Partitions.Exists(saved => saved.CopiedOffset < saved.EndOffset))
+            throw new InvalidDataException("its copy is incomplete in this restore point");
+        var unfinished = topic.Saved.Partitions.ToList();
+        while (unfinished.Count > 0)
         {
-            await retries.RunAsync(async () =>
+            // An interrupted restore resumes at the log end offsets.
+            await retries.ForEachAsync(unfinished, saved => SendAsync([saved], []));
+            await retries.RunAsync(FillAsync);
+            await retries.ForEachAsync(unfinished, async saved =>
             {
-                var next = NextOf(extents, reached);
-                var endOffset = Math.Clamp(
-                    (await SendAsync(topic, saved, RpcCalls.AppendRestoredBatches, next)).LogEndOffset,
-                    saved.StartOffset,
-                    saved.EndOffset
-                );
-                lock (plan.Report.Items)
-                    topic.Item.RestoredOffsets += endOffset - reached;
-                reached = endOffset;
-                await _pacer.PayAsync(next.Sum(extent => (long)extent.LengthBytes), retries.Stop);
-                if (reached < saved.EndOffset)
+                await SendAsync([saved], []);
+                if (_reached[saved.Index] < saved.EndOffset)
                     return;
-                await SendAsync(topic, saved, RpcCalls.FinishLog, []);
-                isFinished = true;
+                await steps.SendAsync(StepSender.LeaderOf(Target, saved.Index), RpcCalls.FinishLog, RequestOf(saved, []));
+                lock (unfinished)
+                    unfinished.Remove(saved);
             });
         }
 
-        lock (plan.Report.Items)
-            topic.FinishedCount++;
+        topic.FinishedCount = topic.Saved.Partitions.Count;
     }
 
-    private static long RateOf(BackupContext node, RestorePlan plan) =>
-        plan.Request.BytesPerSecond > 0 ? plan.Request.BytesPerSecond : node.Config.BackupMaxBytesPerSecond;
-
-    private List<Extent> NextOf(List<Extent> extents, long offset)
+    /// <summary>Streams the missing extents once. It returns early if a log has gone backwards, or after a failure with progress.</summary>
+    private async Task FillAsync()
     {
-        var (next, roomBytes) = (new List<Extent>(), Math.Min(StepBytes, RateOf(node, plan)));
-        foreach (var extent in extents.SkipWhile(extent => extent.EndOffset <= offset).Take(ExtentsPerStep).TakeWhile(_ => roomBytes > 0))
+        var before = topic.Item.RestoredOffsets;
+        try
         {
-            next.Add(extent);
-            roomBytes -= extent.LengthBytes;
+            await foreach (var page in new ExtentIndex(plan.Archive, topic.Saved).ReadWholeAsync(OnDamage))
+            {
+                var target = Target;
+                await page.GroupBy(extent => StepSender.LeaderOf(target, extent.Partition))
+                    .ForEachAsync(int.MaxValue, led => FillAsync([.. led]));
+                if (page.Exists(IsMissing))
+                    return;
+            }
+        }
+        catch (IOException) when (topic.Item.RestoredOffsets > before)
+        {
+            // The next pass gets a new retry timeout.
+        }
+    }
+
+    /// <summary>Sends extents to the broker that leads all of their partitions.</summary>
+    private async Task FillAsync(List<Extent> extents)
+    {
+        while ((extents = extents.FindAll(IsMissing)) is [var first, ..] && first.FromOffset <= _reached[first.Partition])
+        {
+            retries.Stop.ThrowIfCancellationRequested();
+            var roomBytes = Math.Min(StepBytes, RateOf(node, plan));
+            var candidates = node.IsFinalized ? extents : extents.Where(one => one.Partition == first.Partition).Take(LegacyExtentsPerStep);
+            var next = candidates.TakeWhile(extent => (roomBytes -= extent.LengthBytes) + extent.LengthBytes > 0).ToList();
+            // The topic is flagged before it gets a gap, so that a resumed or repeated restore cannot report success.
+            if (next.Exists(extent => extent.Pack.Length == 0) && RestoreOrigin.Of(topic.Name, node.Image) is { HasGaps: false } origin)
+                await node.ConfigureAsync([ConfigResource.Topic(topic.Name)], (BackupKeys.OriginKey, $"{origin with { HasGaps = true }}"));
+            foreach (
+                var damaged in await SendAsync(
+                    [.. next.Select(one => one.Partition).Distinct().Select(index => topic.Saved.Partitions[index])],
+                    next
+                )
+            )
+            {
+                var extent = next.First(one => (one.Partition, one.FromOffset) == (damaged.Partition, damaged.FromOffset));
+                OnDamage(extent, damaged.Problem);
+                (extent.Pack, extent.Position, extent.LengthBytes) = ("", 0, 0);
+            }
+
+            await pacer.PayAsync(next.Where(extent => !IsMissing(extent)).Sum(extent => (long)extent.LengthBytes), retries.Stop);
+        }
+    }
+
+    private bool IsMissing(Extent extent) =>
+        Math.Min(extent.EndOffset, topic.Saved.Partitions[extent.Partition].EndOffset) > _reached[extent.Partition];
+
+    private void OnDamage(Extent extent, string cause)
+    {
+        if (!plan.Request.SkipsDamage)
+            throw new InvalidDataException($"{cause}; to restore the other records, add --skip-damaged");
+        var fromOffset = Math.Max(extent.FromOffset, topic.Saved.Partitions[extent.Partition].StartOffset);
+        plan.AddDifferences(
+            Interlocked.Increment(ref _gapCount) <= ListedGapsMax
+                ? $"{topic.Name}-{extent.Partition} lacks offsets {fromOffset} to {extent.EndOffset - 1}, because {cause}."
+                : $"{topic.Name} has more gaps. To list all damaged objects, run: logctl backup verify"
+        );
+    }
+
+    /// <summary>Sends one step, records the new log end offsets, and returns the damaged extents.</summary>
+    private async Task<List<RestoreExtentsResponse.DamagedExtent>> SendAsync(List<SavedPartition> partitions, List<Extent> extents)
+    {
+        var leader = StepSender.LeaderOf(Target, partitions[0].Index);
+        var request = new RestoreExtentsRequest
+        {
+            Address = plan.Address,
+            BackupId = plan.Archive.Id,
+            SourceId = topic.Saved.Id,
+            TargetId = topic.Id,
+            Partitions = partitions,
+            Extents = extents,
+        };
+        var response =
+            node.IsFinalized || partitions.Count > 1
+                ? await steps.SendAsync(leader, RpcCalls.RestoreExtents, request)
+                : new()
+                {
+                    LogEndOffsets =
+                    [
+                        (await steps.SendAsync(leader, RpcCalls.AppendRestoredBatches, RequestOf(partitions[0], extents))).LogEndOffset,
+                    ],
+                };
+        lock (plan.Report.Items)
+        {
+            foreach (var (saved, logEndOffset) in partitions.Zip(response.LogEndOffsets))
+            {
+                var offset = Math.Clamp(logEndOffset, saved.StartOffset, saved.EndOffset);
+                topic.Item.RestoredOffsets += offset - _reached[saved.Index];
+                _reached[saved.Index] = offset;
+            }
         }
 
-        return next;
+        return response.Damaged;
     }
 
-    private Task<RestoreLogResponse> SendAsync(
-        PlannedTopic topic,
-        SavedPartition saved,
-        RpcCall<RestoreLogRequest, RestoreLogResponse> call,
-        List<Extent> extents
-    )
-    {
-        var target = node.Image.FindTopic(topic.Id) ?? throw new InvalidDataException("it was deleted during its restore");
-        var request = new RestoreLogRequest
+    private RestoreLogRequest RequestOf(SavedPartition saved, List<Extent> extents) =>
+        new()
         {
             Address = plan.Address,
             BackupId = plan.Archive.Id,
@@ -74,7 +167,6 @@ internal sealed class RecordRestore(BackupContext node, StepSender steps, Restor
             TargetId = topic.Id,
             Partition = saved,
             Extents = extents,
+            ReservedSchemaId = topic.Saved == plan.Selection.Schemas ? plan.ReservedSchemaId : 0,
         };
-        return steps.SendAsync(StepSender.LeaderOf(target, saved.Index), call, request);
-    }
 }

@@ -94,6 +94,11 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
         var report = job.Plan.Report;
         using var stopping = node.Stopping.Register(job.Stop.Cancel);
         await Task.Yield();
+        using var unlock = new CancellationTokenSource();
+        var locked =
+            report.BackupId == node.BackupId
+                ? Task.CompletedTask
+                : new RestoreLocks(node.Time).HoldAsync(job.Plan.Archive, report.TimeMs, report.RunId, unlock.Token);
         try
         {
             await new RestoreRun(node, steps, job.Plan, new(node, report, job.Stop.Token)).RunAsync();
@@ -113,7 +118,11 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
                 node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "restore", e);
         }
 
+        Unlock();
+        await locked;
         report.IsRunning = false;
+
+        void Unlock() => unlock.Cancel();
     }
 
     private sealed record Job(RestorePlan Plan, CancellationTokenSource Stop);

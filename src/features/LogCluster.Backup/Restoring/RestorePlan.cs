@@ -17,6 +17,18 @@ internal sealed record RestorePlan(
 
     public List<PlannedQueue> Queues { get; } = [];
 
+    /// <summary>The selected topics that the cluster already has, each with its name there.</summary>
+    public List<(SavedTopic Saved, string Name)> PresentTopics { get; } = [];
+
+    /// <summary>Maps the saved ids of the selected queues that the cluster already has to their current ids.</summary>
+    public Dictionary<Uuid, Uuid> PresentQueues { get; } = [];
+
+    /// <summary>The key that authenticates the restore point and decrypts its credentials; empty without one.</summary>
+    public string Key { get; set; } = "";
+
+    /// <summary>The schema id to reserve at the end of a restored registry topic; 0 for none.</summary>
+    public int ReservedSchemaId { get; set; }
+
     /// <summary>Users, ACLs and quotas.</summary>
     public List<IMetadataRecord> Access { get; } = [];
 
@@ -27,6 +39,20 @@ internal sealed record RestorePlan(
     public SchemaRestore? Schemas { get; set; }
 
     public RestorePoint Point => Selection.Point;
+
+    /// <summary>Reports what the cluster lacks. It replaces the list, which responses read concurrently.</summary>
+    public void AddDifferences(params IEnumerable<string> sentences)
+    {
+        lock (Report.Items)
+            Report.Differences = [.. Report.Differences.Union(sentences, StringComparer.Ordinal)];
+    }
+
+    /// <summary>Adds sentences for the operator to a running restore.</summary>
+    public void AddNotes(params IEnumerable<string> sentences)
+    {
+        lock (Report.Items)
+            Report.Notes = [.. Report.Notes.Union(sentences, StringComparer.Ordinal)];
+    }
 }
 
 /// <summary>A topic that a restore creates and fills.</summary>

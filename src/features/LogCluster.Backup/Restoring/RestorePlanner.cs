@@ -4,6 +4,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
@@ -28,18 +29,66 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     public static async Task<RestorePlan> PlanAsync(BackupContext node, StepSender steps, BackupRequest request)
     {
         var image = await node.FetchImageAsync();
+        if (request.SkipsDamage && !node.IsFinalized)
+            throw new InvalidDataException("--skip-damaged requires a finalized upgrade; run logctl cluster finalize");
         var report = new BackupResponse.RestoreReport();
         var selector = new RestorePointSelector(node, request, report.Notes);
         var (archive, selection) = await selector.ChooseAsync();
         (report.BackupId, report.TimeMs) = (archive.Id, selection.Point.TimeMs);
         var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
+        planner.Authenticate();
         planner.PlanTopicsAndQueues();
-        var shards = await steps.SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
-        planner.PlanPositions(shards.SelectMany(shard => shard.Positions));
+        planner.PlanPositions(await steps.ReadGroupOffsetsAsync(image));
         new ClusterPlanner(node, image, plan).Plan();
         plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
+        if (node.IsFinalized && !request.IgnoresDiskSpace)
+            await planner.CheckSpaceAsync(steps);
         return plan;
+    }
+
+    private void Authenticate()
+    {
+        plan.Key = Request.Key.Length > 0 ? Request.Key : node.Config.BackupKey ?? "";
+        if ((plan.Key.Length == 0 ? "no key was given" : plan.Archive.FindSignatureFault(Selection.Stored, plan.Key)) is not { } fault)
+            return;
+        // Until the upgrade is finalized, this cluster cannot sign its own restore points.
+        if (plan.Key.Length > 0 && !Request.AllowsUnauthenticated && (node.IsFinalized || plan.Archive.Id != node.BackupId))
+            throw new InvalidDataException($"{fault}; check --key-file, or add --allow-unauthenticated if you trust the repository");
+        plan.Report.Notes.Add($"Warning: the restore point is unauthenticated, because {fault}.");
+    }
+
+    /// <summary>Rejects a restore that cannot fit. Tiered topics move to their bucket, and resumed topics were checked before.</summary>
+    private async Task CheckSpaceAsync(StepSender steps)
+    {
+        var topics = plan.Topics.FindAll(topic =>
+            image.FindTopic(topic.Name) is null && !TopicConfigs.TurnsTieringOn(topic.Settings.Select(one => (one.Name, one.Value)))
+        );
+        if (topics.Count == 0)
+            return;
+        var brokers = new List<List<long>>();
+        foreach (var broker in node.LiveBrokers)
+            brokers.Add((await steps.SendAsync(broker, RpcCalls.DescribeDiskSpace, new())).AvailableBytes);
+        var logs = topics
+            .SelectMany(
+                topic => topic.Saved.Partitions,
+                (topic, saved) =>
+                    (
+                        Bytes: saved.StartOffset < saved.EndOffset ? saved.SizeBytes : 0,
+                        Replicas: Math.Min(topic.Item.ReplicationFactor, brokers.Count)
+                    )
+            )
+            .ToList();
+        // The controller spreads replicas evenly, regardless of free space.
+        var neededBytes = Math.Max(logs.Sum(log => log.Bytes * log.Replicas) / Math.Max(1, brokers.Count), logs.Max(log => log.Bytes));
+        if (
+            brokers.Min(directories => (double?)directories.Sum(bytes => (double)bytes)) is { } availableBytes
+            && availableBytes < neededBytes
+        )
+            throw new InvalidDataException(
+                $"the restore needs about {neededBytes / 1e6:F0} MB per broker, but one has only {availableBytes / 1e6:F0} MB available; "
+                    + "add disk space, restore less with --except or --replicas, or use --ignore-disk-space"
+            );
     }
 
     private void PlanTopicsAndQueues()
@@ -61,7 +110,11 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             if (TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is { IsBackedUp: false })
                 throw new InvalidDataException($"a topic cannot have the name {Excerpt.Of(name)}");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
-            PlanTopic(topic, name, AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name)), queueId: null);
+            var item = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
+            PlanTopic(topic, name, item, queueId: null);
+            // The schemas are merged into an existing registry topic.
+            if (item.State == RestoreState.Exists && !RestoreOrigin.IsPresent(name, topic.Id, image) && name != RegistryCall.Topic)
+                ReportConflict(item);
         }
 
         Selection.Queues.ForEach(PlanQueue);
@@ -72,9 +125,19 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             );
     }
 
+    private void ReportConflict(BackupResponse.RestoreItem item)
+    {
+        item.Problem = "its name is in use";
+        plan.AddDifferences(
+            $"Conflict: the {item.Kind} {item.Name} is not restored, because its name is in use. Restore it with --as, "
+                + $"or delete the existing one and repeat with --backup {plan.Archive.Id} --at {PointHistory.Show(plan.Point.TimeMs)}"
+        );
+    }
+
     private RestoreState StateOf(SavedTopic topic, string name) =>
         image.FindTopic(name) is null ? (topic.TimeMs == plan.Point.TimeMs ? RestoreState.Pending : RestoreState.Failed)
-        : image.RestoreSourceOf(name) == RestorePointSelector.SourceOf(plan.Archive, plan.Point, topic)
+        : RestoreOrigin.Of(name, image) is { } origin
+        && (origin.BackupId, origin.TimeMs, origin.TopicId) == (plan.Archive.Id, plan.Point.TimeMs, topic.Id)
             ? (image.IsRestoring(name) ? RestoreState.Pending : RestoreState.Restored)
         : image.IsRestoring(name)
             ? throw new InvalidDataException($"another restore has begun {name}; repeat that one, or end it with logctl restore cancel")
@@ -105,6 +168,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             Request.ReplicationFactor > 0
                 ? Request.ReplicationFactor
                 : (short)Math.Min(Math.Max(topic.ReplicationFactor, usual), image.Brokers.Count);
+        if (RestoreOrigin.IsPresent(name, topic.Id, image) && !image.IsRestoring(name))
+            plan.PresentTopics.Add((topic, name));
         if (item.State != RestoreState.Pending || StateOf(topic, name) != RestoreState.Pending)
             return null;
         // Throttles name the brokers of the source.
@@ -157,6 +222,13 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             : plan.Topics.Find(one => one.Saved.Id == saved.TopicId);
         if (item.State == RestoreState.Pending)
             plan.Queues.Add(new(saved, target, topic, item));
+        else if (
+            topology?.FindQueue(target.VirtualHost, target.Name)?.Record is { } existing
+            && RestoreOrigin.IsPresent(existing.Topic, saved.TopicId, image)
+        )
+            plan.PresentQueues[saved.Id] = existing.Id;
+        else if (item.State != RestoreState.Failed)
+            ReportConflict(item);
         if (Selection.Scope == RestoreScope.Queue && item.State == RestoreState.Pending)
             plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "open message")}.");
     }

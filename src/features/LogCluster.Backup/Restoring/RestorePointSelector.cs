@@ -1,5 +1,5 @@
-using System.Globalization;
 using LogCluster.Backup.Runtime;
+using static LogCluster.Backup.Format.PointHistory;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
@@ -16,28 +16,30 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     public string Address { get; } = request.Address.Length > 0 ? request.Address : node.Address;
 
     /// <summary>The value of <c>restore.source</c>, by which a repeated restore knows its own topics.</summary>
-    public static string SourceOf(BackupArchive archive, RestorePoint point, SavedTopic topic) => $"{archive.Id}/{point.TimeMs}/{topic.Id}";
+    public static string SourceOf(BackupArchive archive, RestorePoint point, SavedTopic topic) =>
+        $"{new RestoreOrigin(archive.Id, point.TimeMs, topic.Id)}";
 
     public async Task<(BackupArchive Archive, Selection Selection)> ChooseAsync()
     {
         var archive = await FindArchiveAsync();
+        return (archive, await ChooseAsync(archive));
+    }
+
+    private async Task<Selection> ChooseAsync(BackupArchive archive)
+    {
         _names = await archive.ListPointsAsync();
         if (_names.Count == 0)
             throw new InvalidDataException($"{archive.Repository} has no point of this backup yet");
-        var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs < 0 ? long.MaxValue : request.AtMs);
+        var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs);
         while (FindEarlierTime(chosen) is { } timeMs)
-            chosen = await ReadAsync(archive, Math.Min(timeMs, chosen.Point.TimeMs - 1));
+            chosen = await ReadAsync(archive, timeMs, before: chosen.Stored.Name);
+        var hints = HintsOf(chosen.Deleted.Where(item => !RestoreOrigin.IsRecovered(item, node.Image)), chosen.Losses);
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
-            throw new InvalidDataException($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}");
-        var earlier = chosen.Deleted.Where(item => !chosen.IsWide || !chosen.Topics.Exists(topic => topic.Name == item.Name)).ToList();
-        var deleted = earlier.Select(item => item.Name).Distinct(StringComparer.Ordinal);
-        if (earlier is [.., var last])
-            notes.Add(
-                chosen.IsWide
-                    ? $"Only earlier points have {Excerpt.OfNames([.. deleted])}. Restore those by name."
-                    : $"An earlier {Wanted} was deleted. To get that one, add --at {Show(last.TimeMs)}."
-            );
-        return (archive, chosen);
+            throw new InvalidDataException(string.Join(". ", hints.Prepend($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}")));
+        notes.AddRange(hints);
+        if (chosen is { IsWide: true, Point.ExcludedCount: > 0 and var count })
+            notes.Add($"The --include and --exclude patterns had omitted {Plural.Of(count, "topic")} from this backup.");
+        return chosen;
     }
 
     private string Wanted =>
@@ -48,10 +50,33 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
             _ => $"topic of the tenant {request.Name}",
         };
 
-    private static string Show(long timeMs) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(timeMs).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+    /// <summary>
+    /// Returns whether this cluster's own backup serves a request that names a shared repository. A replacement cluster's backup does not:
+    /// it is newer than all others, and contains no records that the cluster lacks.
+    /// </summary>
+    private async Task<bool> PrefersOwnAsync(BackupArchive own, long othersNewestMs)
+    {
+        if (RestoreOrigin.OfIncomplete(node.Image).FirstOrDefault() is { } interrupted)
+            return interrupted.BackupId == own.Id;
+        try
+        {
+            var trial = new RestorePointSelector(node, request, []);
+            return (await trial.ChooseAsync(own)).Topics.Exists(topic =>
+                topic.Partitions.Exists(saved => saved.EndOffset > 0)
+                && (
+                    request.NewName.Length > 0
+                    || node.Image.FindTopic(topic.Id) is null
+                    || (othersNewestMs > trial._names[0].TimeMs && RestoreOrigin.Of(topic.Name, node.Image) is null)
+                )
+            );
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
+    }
 
-    /// <summary>Selects the backup to restore. With an explicit address, another cluster's backup takes precedence.</summary>
+    /// <summary>Selects the backup to restore.</summary>
     private async Task<BackupArchive> FindArchiveAsync()
     {
         if (Address.Length == 0)
@@ -63,14 +88,24 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
                 : throw new InvalidDataException($"{Excerpt.Of(request.BackupId)} is not the id of a backup");
         var found = await repository.FindBackupsAsync();
         var others = found.FindAll(one => one.Archive.Id != node.BackupId);
-        if (request.Address.Length == 0 || (others.Count == 0 && found.Count > 0))
+        var listed = string.Join(", ", others.Select(one => $"{one.Archive.Id} (until {Show(one.Newest.TimeMs)})"));
+        var own = new BackupArchive(repository, node.BackupId);
+        if (
+            request.Address.Length == 0
+            || (found.Count > others.Count && (others.Count == 0 || await PrefersOwnAsync(own, others.Max(one => one.Newest.TimeMs))))
+        )
         {
+            if (
+                others.Count > 0
+                && request.Scope == RestoreScope.All
+                && (await new RestorePointSelector(node, request, []).ChooseAsync(own)).Topics is []
+            )
+                throw new InvalidDataException($"this cluster's own backup has no topics; select another one with --backup: {listed}");
             if (others.Count > 0)
-                notes.Add("This is the cluster's own backup. For that of another cluster at the same address, add --from.");
-            return new(repository, node.BackupId);
+                notes.Add($"This is the cluster's own backup. To use another one in this repository, add --backup: {listed}");
+            return own;
         }
 
-        var listed = string.Join(", ", others.Select(one => $"{one.Archive.Id} (until {Show(one.Newest.TimeMs)})"));
         return others is [var only]
             ? only.Archive
             : throw new InvalidDataException(
@@ -108,7 +143,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     private long? FindEarlierTime(Selection chosen)
     {
         if (chosen.Topics.Count == 0)
-            return chosen.Deleted.Max(item => (long?)item.TimeMs);
+            return chosen.Deleted.LastOrDefault()?.TimeMs;
         var behind = chosen
             .Topics.Append(chosen.Schemas)
             .OfType<SavedTopic>()
@@ -121,14 +156,14 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
         return behind?.TimeMs;
     }
 
-    private async Task<Selection> ReadAsync(BackupArchive archive, long atMs)
+    private async Task<Selection> ReadAsync(BackupArchive archive, long atMs, RestorePointName? before = null)
     {
         var damage = new List<string>();
-        var found = await archive.ReadFirstAsync(_names.Where(name => name.TimeMs <= atMs).Reverse(), damage);
+        var found = await archive.ReadFirstAsync(RestorePointName.AtOrBefore(_names.TakeWhile(name => name != before), atMs), damage);
         notes.AddRange(damage.Select(problem => $"A newer point is skipped: {problem}."));
         return new(
             request,
-            found?.Point ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest point is of {Show(_names[0].TimeMs)}"))
+            found ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest point is of {Show(_names[0].TimeMs)}"))
         );
     }
 }

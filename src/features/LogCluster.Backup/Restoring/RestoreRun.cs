@@ -16,6 +16,7 @@ namespace LogCluster.Backup.Restoring;
 /// 3. fill      the logs
 /// 4. connect   exchanges and bindings, so that no dead letter or due message finds its way missing
 /// 5. show      the topics that are complete
+/// 6. compare   the cluster with the restore point
 /// </code>
 /// Damage costs one topic, which stays hidden. Any other lasting failure ends the run.
 /// </summary>
@@ -23,6 +24,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
 {
     /// <summary>The number of records per request, which fits into one batch even with the longest values.</summary>
     private const int RecordsPerRequest = 100;
+
+    /// <summary>The number of topics that are filled concurrently. Each keeps one index, about 2 MB, in memory.</summary>
+    private const int TopicsAtOnce = 8;
 
     private readonly TopologyRestore _topology = new(node, plan, retries);
 
@@ -52,6 +56,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await _topology.ConnectAsync(declared.Union(Queues));
         FailQueuesWithoutTopics();
         await retries.RunAsync(PublishTopicsAsync);
+        await retries.RunAsync(new RestoreComparison(node, steps, plan).RunAsync);
     }
 
     private async Task PrepareClusterAsync()
@@ -91,6 +96,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
                 new() { Name = MetadataImage.RestoreIncompleteKey, Value = "true" },
             ],
         };
+        if (node.IsFinalized)
+            wanted.Configs.Add(new() { Name = BackupKeys.OriginKey, Value = topic.Source });
         var result = (await node.Controller.CreateTopicsAsync(new() { Topics = [wanted] })).Topics[0];
         // A broker takes no replicas while it restarts.
         if (result.ErrorCode == ErrorCode.InvalidReplicationFactor)
@@ -203,29 +210,13 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             };
     }
 
-    /// <summary>
-    /// Restores the records of all partitions. A topic's extent list stays in memory only while its partitions are being filled.
-    /// </summary>
+    /// <summary>Restores the records of all topics, within the throughput limit of the restore.</summary>
     private Task FillAsync()
     {
-        var records = new RecordRestore(node, steps, plan, retries);
-        var partitions =
-            from topic in Topics
-            let extents = new Lazy<Task<ILookup<int, Extent>>>(() => ReadExtentsAsync(topic))
-            from saved in topic.Saved.Partitions
-            select (Topic: topic, Saved: saved, Extents: extents);
-        return partitions.ForEachAsync(StepSender.StepsAtOnce * Math.Max(1, node.LiveBrokers.Count()), one =>
-            TryAsync(one.Topic.Item, async () =>
-                await records.FillAsync(one.Topic, one.Saved, [.. (await one.Extents.Value)[one.Saved.Index]])
-            )
+        var pacer = new Pacer(() => RecordRestore.RateOf(node, plan), node.Time);
+        return Topics.ForEachAsync(TopicsAtOnce, topic =>
+            TryAsync(topic.Item, new RecordRestore(node, steps, plan, topic, retries, pacer).RunAsync)
         );
-    }
-
-    private async Task<ILookup<int, Extent>> ReadExtentsAsync(PlannedTopic topic)
-    {
-        ILookup<int, Extent> extents = null!;
-        await retries.RunAsync(async () => extents = await new ExtentIndex(plan.Archive, topic.Saved).ReadWholeAsync());
-        return extents;
     }
 
     private async Task PublishTopicsAsync()

@@ -14,6 +14,9 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 {
     private const int BatchBytesMax = 500_000;
 
+    /// <summary>The ids to skip, because the source may have assigned them after the restore point, and producers cache ids.</summary>
+    private const int IdGap = 10_000;
+
     private static readonly string Remedy = $"restore into an empty cluster, or without schemas: --except {RegistryCall.Topic}";
 
     /// <summary>
@@ -21,7 +24,10 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
     /// </summary>
     public static async Task<SchemaRestore?> PlanAsync(BackupContext node, RestorePlan plan)
     {
-        if (plan.Selection.Schemas is not { } topic || plan.Topics is [] || plan.Topics.Exists(one => one.Saved == topic))
+        if (plan.Selection.Schemas is not { } topic || plan.Topics is [])
+            return null;
+        var restored = plan.Topics.Find(one => one.Saved == topic);
+        if (restored is { Name: not RegistryCall.Topic })
             return null;
         var others = plan
             .Point.Topics.Except(plan.Topics.Select(one => one.Saved))
@@ -30,13 +36,16 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
         var schemas = new SavedSchemas(name => !others.Contains(name) && (!plan.Selection.IsWide || plan.Selection.Covers(name)));
         try
         {
-            foreach (var extent in (await new ExtentIndex(plan.Archive, topic).ReadWholeAsync())[0])
+            await LoadAsync(node, plan, topic, schemas);
+            var reservedId = schemas.HighestId is > 0 and < int.MaxValue - (2 * IdGap) and var id ? id + IdGap : 0;
+            if (restored is not null)
             {
-                var batches = new byte[extent.LengthBytes];
-                await plan.Archive.ReadAsync(topic.Id, extent, batches);
-                schemas.Add(batches);
+                plan.ReservedSchemaId = reservedId;
+                return null;
             }
 
+            // The registry that has survived knows all of its ids.
+            schemas.ReservedId = node.Image.FindTopic(topic.Id) is null ? reservedId : 0;
             if ((await node.RequireRegistry().FindMissingAsync(schemas)).Records is [])
                 return null;
         }
@@ -66,6 +75,25 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
                 request.Records.Add(new() { Key = record.Key!.Value, Value = record.Value!.Value });
             await steps.SendAsync(StepSender.LeaderOf(topic, 0), RpcCalls.RestoreSchemas, request);
         }
+    }
+
+    private static async Task LoadAsync(BackupContext node, RestorePlan plan, RestorePoint.SavedTopic topic, SavedSchemas schemas)
+    {
+        var reader = new ExtentReader(plan.Archive, topic.Id, node.Runtime.Budgets.Backup);
+        await foreach (var page in new ExtentIndex(plan.Archive, topic).ReadWholeAsync((_, cause) => OnDamage(cause)))
+        {
+            await foreach (var (_, batches, damage) in reader.ReadAsync(page.Where(extent => extent.Partition == 0)))
+            {
+                if (damage is not null)
+                    OnDamage(damage);
+                schemas.Add(batches.Span);
+            }
+        }
+
+        void OnDamage(string cause) =>
+            plan.AddDifferences(
+                plan.Request.SkipsDamage ? $"Schemas may be missing, because {cause}." : throw new InvalidDataException(cause)
+            );
     }
 
     private static IEnumerable<StateRecord> FirstBatchOf(List<StateRecord> records)

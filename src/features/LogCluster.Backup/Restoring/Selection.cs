@@ -14,9 +14,10 @@ internal sealed class Selection
 {
     private readonly BackupRequest _request;
 
-    public Selection(BackupRequest request, RestorePoint point)
+    public Selection(BackupRequest request, StoredPoint stored)
     {
-        (_request, Point, Definitions, Metadata) = (request, point, Definitions.Of(point), SavedMetadata.RecordsOf(point));
+        var point = stored.Point;
+        (_request, Stored, Definitions, Metadata) = (request, stored, Definitions.Of(point), SavedMetadata.RecordsOf(point));
         Settings = Metadata.OfType<ConfigRecord>().ToLookup(setting => new ConfigResource(setting.ResourceType, setting.ResourceName));
         var (ids, names) = (
             point.Topics.Select(topic => topic.Id).ToHashSet(),
@@ -32,7 +33,9 @@ internal sealed class Selection
         );
     }
 
-    public RestorePoint Point { get; }
+    public StoredPoint Stored { get; }
+
+    public RestorePoint Point => Stored.Point;
 
     public Definitions Definitions { get; }
 
@@ -45,7 +48,8 @@ internal sealed class Selection
     public List<QueueRecord> Queues { get; }
 
     /// <summary>The log of the schema registry; null without one, and if the request leaves it out.</summary>
-    public SavedTopic? Schemas => Point.Topics.Find(topic => topic.Name == RegistryCall.Topic && !_request.Topics.Contains(topic.Name));
+    public SavedTopic? Schemas =>
+        Point.Topics.Find(topic => topic.Name == RegistryCall.Topic && !BackupKeys.Matches(_request.Topics, topic.Name));
 
     public RestoreScope Scope => _request.Scope;
 
@@ -55,7 +59,15 @@ internal sealed class Selection
     /// <summary>The matching topics and queues that only earlier restore points contain.</summary>
     public IEnumerable<DeletedItem> Deleted =>
         Point.Deleted.Where(item =>
-            item.VirtualHost.Length == 0 ? MatchesTopic(item.Name) : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
+            item.VirtualHost.Length == 0 || IsWide
+                ? MatchesTopic(item.Topic)
+                : Scope == RestoreScope.Queue && NamesQueue(item.VirtualHost, item.Name)
+        );
+
+    /// <summary>The other losses before this restore point that affect the selection.</summary>
+    public IEnumerable<Loss> Losses =>
+        Point.Losses.Where(loss =>
+            loss.Topic.Length > 0 ? Topics.Exists(topic => topic.Name == loss.Topic) : IsWide || loss.BackupId.Length > 0
         );
 
     public static IEnumerable<string> TopicsOf(QueueRecord queue) =>
@@ -70,7 +82,7 @@ internal sealed class Selection
         Settings[resource].Any(setting => setting is { Name: QueueResources.IdKey, Value.Length: > 0 });
 
     private bool MatchesTopic(string name) =>
-        Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !_request.Topics.Contains(name);
+        Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !BackupKeys.Matches(_request.Topics, name);
 
     private bool NamesQueue(string virtualHost, string name) =>
         name == _request.Name && (_request.VirtualHost.Length == 0 || _request.VirtualHost == virtualHost);

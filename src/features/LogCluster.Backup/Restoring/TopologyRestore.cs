@@ -22,6 +22,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
     public async Task ConnectAsync(IEnumerable<PlannedQueue> declared)
     {
         var queues = declared.Where(queue => queue.Saved.Name == queue.Target.Name).ToList();
+        var created = new HashSet<Uuid>();
         var ids = queues.ToDictionary(queue => queue.Saved.Id, queue => queue.Target.Id);
         var delayed = queues.Select(queue => (queue.Saved.VirtualHost, queue.Saved.DelayedExchange)).ToHashSet();
         var sources = Saved.Bindings.Where(binding => ids.ContainsKey(binding.Target)).Select(binding => binding.Source).ToHashSet();
@@ -42,16 +43,25 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             {
                 // A delayed exchange cannot exist without its delay queue.
                 var mayDeclare = exchange.Type != DelayedExchanges.Type || delaying.Contains(savedId);
+                if ((await Definitions.OpenTopologyAsync(node)).FindExchange(exchange.VirtualHost, exchange.Name) is null)
+                    created.Add(savedId);
                 var topology = mayDeclare ? await ChangeAsync(exchange) : await Definitions.OpenTopologyAsync(node);
                 if (topology.FindExchange(exchange.VirtualHost, exchange.Name) is { } found)
                     ids[savedId] = found.Id;
             });
         }
 
-        // The pending messages of a delayed exchange also need its bindings to queues that were never deleted.
+        foreach (var (savedId, id) in plan.PresentQueues.Where(_ => plan.Selection.IsWide))
+        {
+            ids[savedId] = id;
+            targets.Add(savedId);
+        }
+
+        // A restored exchange also needs its bindings to queues that were never deleted, or it would drop their messages.
         await retries.ForEachAsync(
             Saved.Bindings.Where(binding =>
-                ids.ContainsKey(binding.Source) && (targets.Contains(binding.Target) || delaying.Contains(binding.Source))
+                ids.ContainsKey(binding.Source)
+                && (targets.Contains(binding.Target) || delaying.Contains(binding.Source) || created.Contains(binding.Source))
             ),
             binding => BindAsync(binding, ids[binding.Source], ids.GetValueOrDefault(binding.Target, binding.Target))
         );
@@ -93,12 +103,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             return;
         }
 
-        lock (plan.Report.Items)
-            plan.Report.Notes =
-            [
-                .. plan.Report.Notes,
-                $"The policy {policy.Name} is left out, because it would change the existing {running}.",
-            ];
+        plan.AddDifferences($"The policy {policy.Name} is left out, because it would change the existing {running}.");
     }
 
     private async Task<TopologyCache> ChangeAsync(IMessage change)

@@ -9,37 +9,47 @@ namespace LogCluster.Backup.Rounds;
 /// The backup loop, which writes one restore point per round while this broker is the backup coordinator. A round starts twice per lag
 /// limit: immediately while a copy is incomplete, and with backoff after a failure. Thread-safe.
 /// </summary>
-internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
+/// <param name="restoringMs">Returns the time of the restore point that this broker is restoring from its own backup, if any.</param>
+internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Func<long?> restoringMs)
 {
     private const int FirstPauseMs = 250;
-
-    /// <summary>The maximum number of garbage collections per retention period. Each one lists all objects.</summary>
-    private const int CollectionsPerRetention = 16;
 
     private readonly AsyncSignal _wakes = new(node.Time);
     private readonly SavedMetadata _metadata = new(node);
     private readonly Pacer _pacer = new(() => node.Config.BackupMaxBytesPerSecond, node.Time);
     private readonly ConcurrentQueue<string> _copyAgain = [];
+    private readonly BackupWriter _writer = new(node);
+    private readonly CommitPause _pause = new(node, steps);
     private volatile BackupEpoch? _epoch;
     private volatile string _problem = "";
-    private volatile string _collectionProblem = "";
-    private Task _collection = Task.CompletedTask;
-    private long _collectedMs = long.MinValue;
+    private BackupMaintenance? _maintenance;
+    private long _requestedCount;
+    private long _servedCount;
     private string _reported = "";
 
     /// <summary>The current epoch; null until this coordinator has read the backup at the configured address.</summary>
     public BackupEpoch? Epoch => _epoch is { } epoch && (epoch.Address, epoch.Archive.Id) == (node.Address, node.BackupId) ? epoch : null;
 
-    /// <summary>Why the last round or the last garbage collection failed; empty if neither did.</summary>
-    public string Problem => _problem.Length > 0 ? _problem : _collectionProblem;
+    public BackupMaintenance Maintenance => LazyInitializer.EnsureInitialized(ref _maintenance, () => new(node, _pacer, restoringMs, Wake));
+
+    /// <summary>Why the last round or the last maintenance pass failed; empty if neither did.</summary>
+    public string Problem => _problem.Length > 0 ? _problem : Maintenance.Problem;
+
+    /// <summary>Counts the requests for a restore point, so that a tool can wait for its own without comparing clocks.</summary>
+    public (Uuid CoordinatorId, long RequestedCount, long ServedCount) Requests =>
+        (_writer.Id, Volatile.Read(ref _requestedCount), Volatile.Read(ref _servedCount));
 
     /// <summary>Starts the next round as soon as possible.</summary>
+    public void Wake() => _wakes.Set();
+
+    /// <summary>Requests a pinned restore point.</summary>
     /// <param name="copyAgain">These topics are copied from their start, as after damage in the store.</param>
-    public void Wake(params IEnumerable<string> copyAgain)
+    public void Request(IEnumerable<string> copyAgain)
     {
         foreach (var topic in copyAgain)
             _copyAgain.Enqueue(topic);
-        _wakes.Set();
+        Interlocked.Increment(ref _requestedCount);
+        Wake();
     }
 
     /// <summary>Runs until the node stops.</summary>
@@ -49,7 +59,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
         for (var failureCount = 0; !node.Stopping.IsCancellationRequested; )
         {
             var (seen, startMs) = (_wakes.Version, node.Time.MonotonicMs());
-            var intervalMs = node.Config.BackupLagMs / 2;
+            var intervalMs = Math.Min(node.Config.BackupLagMs, node.Config.BackupRetentionMs) / 2;
             var pauseMs = intervalMs;
             if (node.IsCoordinator && node.Address.Length > 0)
             {
@@ -70,7 +80,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
             await _wakes.WaitAsync(seen, TimeSpan.FromMilliseconds(pauseMs));
         }
 
-        await _collection;
+        await Maintenance.Running;
     }
 
     private async Task<(bool IsComplete, string Problem)> TryRoundAsync()
@@ -78,15 +88,15 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
         try
         {
             var epoch =
-                Epoch is { } known && known.IsCurrent(node) && await known.CanContinueAsync()
+                Epoch is { } known && known.IsCurrent() && await known.CanContinueAsync()
                     ? known
-                    : _epoch = await BackupEpoch.BeginAsync(node, _epoch);
+                    : _epoch = await BackupEpoch.BeginAsync(node, _writer, _epoch);
             var point = await WritePointAsync(epoch);
             _problem = "";
             // Both of the following steps delete data, so the restore point must be in the repository.
             Invariant.Check(ReferenceEquals(epoch.Newest, point) && !epoch.HasEnded);
             await ReleaseAsync(point);
-            CollectGarbageIfDue(epoch, point);
+            Maintenance.StartIfDue(epoch, isStalled: false);
             return (point.CompleteMs == point.TimeMs, point.Topics.Find(topic => topic.Problem.Length > 0)?.Problem ?? "");
         }
         catch (Exception e) when (BackupContext.IsExpected(e))
@@ -97,23 +107,35 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
 
     private async Task<RestorePoint> WritePointAsync(BackupEpoch epoch)
     {
-        var (round, startedAt, again) = (epoch.NextRound(), node.Time.GetTimestamp(), _copyAgain.ToList());
-        var previous = new RestorePoint
-        {
-            CompleteMs = epoch.Newest.CompleteMs,
-            Topics = epoch.Newest.Topics.ConvertAll(topic =>
-                again.Contains(topic.Name) ? new() { Id = topic.Id, TimeMs = topic.TimeMs } : topic
-            ),
-        };
-        var (point, image) = await new ClusterSnapshot(node, steps, previous).TakeAsync();
+        var (requestedCount, again, startedAt) = (Requests.RequestedCount, _copyAgain.ToList(), node.Time.GetTimestamp());
+        var newest = epoch.Newest;
+        var previous = new RestorePoint { CompleteMs = newest.CompleteMs, Topics = await Maintenance.PrepareAsync(epoch, again) };
+        var (round, timeMs, monotonicMs) = (epoch.NextRound(), node.Runtime.WallClockMs, node.Time.MonotonicMs());
+        // Equal times mean that a topic is complete, so a clock that stands still or goes back must not repeat one.
+        while (timeMs == newest.CompleteMs || newest.Topics.Exists(topic => topic.TimeMs == timeMs))
+            timeMs++;
+        var (point, image) = await new ClusterSnapshot(node, steps, _pause, previous, timeMs).TakeAsync();
         _metadata.AddTo(point, image);
-        await new PackScheduler(node, steps, epoch, round, _pacer).RunAsync(point, image);
-        // A topic that was deleted during its copy would leave the point incomplete for nothing.
-        point.Topics.RemoveAll(topic => topic.TimeMs != point.TimeMs && node.Image.FindTopic(topic.Id) is null);
-        if (!node.IsCoordinator || !epoch.IsCurrent(node))
-            throw new IOException("another broker has taken over");
-        await epoch.WriteAsync(round, point);
+        try
+        {
+            await new PackScheduler(node, steps, epoch, round, _pacer).RunAsync(point, image);
+            // A topic that was deleted during its copy would leave the point incomplete for nothing.
+            point.Topics.RemoveAll(topic => topic.TimeMs != point.TimeMs && node.Image.FindTopic(topic.Id) is null);
+            if (!epoch.IsCurrent())
+                throw new IOException("another broker has taken over");
+            await epoch.WriteAsync(round, point, monotonicMs, isRequested: requestedCount > _servedCount);
+        }
+        catch (IOException) when (epoch.IsCurrent())
+        {
+            // A full repository accepts restore points again only after garbage collection.
+            Maintenance.StartIfDue(epoch, isStalled: true);
+            throw;
+        }
+
+        Maintenance.OnWritten(newest, point);
         again.ForEach(done => _copyAgain.TryDequeue(out _));
+        if (point.CompleteMs == point.TimeMs && !Maintenance.IsDamaged)
+            Volatile.Write(ref _servedCount, requestedCount);
         node.Log.LogBackupPointWritten(point.Topics.Count, epoch.Archive.Repository, new Duration(node.Time.GetElapsedTime(startedAt)));
         return point;
     }
@@ -142,41 +164,6 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps)
                 // The next round names this broker if it leads anything.
             }
         });
-    }
-
-    /// <summary>
-    /// Starts garbage collection if it is due and no restore is incomplete. The last complete copy of each topic is always retained.
-    /// </summary>
-    private void CollectGarbageIfDue(BackupEpoch epoch, RestorePoint point)
-    {
-        var (retentionMs, image) = (node.Config.BackupRetentionMs, node.Image);
-        var keptFromMs = point
-            .Topics.Select(topic => topic.TimeMs)
-            .Append(point.CompleteMs)
-            .Where(timeMs => timeMs >= 0)
-            .Append(point.TimeMs - retentionMs)
-            .Min();
-        var isDue =
-            _collection.IsCompleted
-            && epoch.OldestMs < keptFromMs
-            && _collectedMs <= node.Time.MonotonicMs() - (retentionMs / CollectionsPerRetention);
-        if (!isDue || image.Topics.Keys.Any(image.IsRestoring))
-            return;
-        _collectedMs = node.Time.MonotonicMs();
-        _collection = node.Runtime.Loops.RunAsync("backup garbage collection", () => CollectGarbageAsync(epoch, keptFromMs));
-    }
-
-    private async Task CollectGarbageAsync(BackupEpoch epoch, long keptFromMs)
-    {
-        try
-        {
-            epoch.OldestMs = (await new GarbageCollector(epoch.Archive).RunAsync(keptFromMs))?.TimeMs ?? -1;
-            _collectionProblem = "";
-        }
-        catch (Exception e) when (BackupContext.IsExpected(e))
-        {
-            _collectionProblem = $"old points cannot be deleted: {e.Message}";
-        }
     }
 
     private void Report(string problem)

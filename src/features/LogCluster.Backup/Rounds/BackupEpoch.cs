@@ -7,14 +7,20 @@ namespace LogCluster.Backup.Rounds;
 /// The sequence of restore points that one coordinator writes to one repository, each based on the previous one. A failed write ends the
 /// epoch, because the object may still appear. Only the backup loop changes it; any thread may read it.
 /// </summary>
-internal sealed class BackupEpoch(string address, BackupArchive archive, long number, RestorePoint newest)
+internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, string address, BackupArchive archive, long number)
 {
     /// <summary>The epoch numbers reserved per metadata offset, for a coordinator whose writes fail repeatedly.</summary>
     private const int EpochsPerOffset = 1_000;
 
-    private volatile RestorePoint _newest = newest;
+    /// <summary>A larger difference between the wall clock and the monotonic clock counts as a clock jump.</summary>
+    private const int ClockStepMinMs = 1_000;
+
+    /// <summary>The number of restore points that one listing request returns. Each round pays for about one request.</summary>
+    private const int NamesPerListing = 1_000;
+
+    private volatile Head _head = new(null, new(), 0);
     private long _roundCount;
-    private RestorePointName? _written;
+    private long _nextListedRound;
     private List<BrokerImage> _candidates = [];
 
     public string Address => address;
@@ -23,63 +29,155 @@ internal sealed class BackupEpoch(string address, BackupArchive archive, long nu
 
     public long Number => number;
 
-    /// <summary>The newest restore point; empty for a new backup.</summary>
-    public RestorePoint Newest => _newest;
+    /// <summary>Whether this epoch writes the format of release 0.11.</summary>
+    public bool IsFinalized { get; } = node.IsFinalized;
 
-    /// <summary>The time of the oldest restore point; -1 without one.</summary>
-    public long OldestMs { get; set; } = -1;
+    /// <summary>The newest restore point; empty for a new backup.</summary>
+    public RestorePoint Newest => _head.Point;
+
+    /// <summary>The newest restore point with its name; null for a new backup.</summary>
+    public StoredPoint? Stored => _head is { Name: { } name } head ? new(name, head.Point) : null;
+
+    /// <summary>The current time on the clock of the newest restore point, as if no clock had jumped since.</summary>
+    public long ExpectedWallClockMs => _head.WallClockAt(node.Time.MonotonicMs());
+
+    /// <summary>The current steady time, which excludes clock jumps and long outages. Only the backup loop reads it.</summary>
+    public long SteadyMs => ExpectedWallClockMs - SkewOf(Newest);
+
+    /// <summary>The earliest time of a restore point; -1 without one.</summary>
+    public long OldestMs { get; private set; } = -1;
 
     public bool HasEnded { get; set; }
 
+    private RoundId OldestRound { get; set; } = new(0, 0);
+
     /// <summary>
-    /// Starts an epoch from the newest readable restore point. The metadata offset makes its number unique among coordinators.
+    /// Starts an epoch from the newest readable restore point. The metadata offset makes its number unique among coordinators. If a clone
+    /// has written that restore point, the cluster starts a new backup instead, and leaves the shared one unchanged.
     /// </summary>
-    public static async Task<BackupEpoch> BeginAsync(BackupContext node, BackupEpoch? previous)
+    public static async Task<BackupEpoch> BeginAsync(BackupContext node, BackupWriter writer, BackupEpoch? previous)
     {
         await node.FetchImageAsync();
         if (node.BackupId.Length == 0)
-            await node.ConfigureAsync([ConfigResource.AllBrokers], (MetadataImageRecords.BackupIdKey, $"{node.NewId()}"));
+            await ChooseIdAsync();
         var (address, candidates) = (node.Address, CandidatesOf(node));
         var archive = new BackupArchive(node.Repositories.At(address), node.BackupId);
-        var names = await archive.ListPointsAsync();
+        var names = await archive.ListPointsAsync(isLong: previous is null);
         var newest = await archive.ReadFirstAsync(Enumerable.Reverse(names));
-        var lastNumber = Math.Max(names.LastOrDefault()?.Round.Epoch ?? 0, previous?.Number ?? 0);
-        return new(address, archive, Math.Max(node.Image.NextOffset * EpochsPerOffset, lastNumber + 1), newest?.Point ?? new())
+        var point = newest?.Point ?? new();
+        await node.FetchImageAsync();
+        if (!node.IsCoordinator || node.BackupId != archive.Id)
+            throw new IOException("another broker has taken over");
+        if (writer.IsForeign(point))
         {
-            OldestMs = names.FirstOrDefault()?.TimeMs ?? -1,
-            _written = newest?.Name,
+            await ChooseIdAsync();
+            node.Log.LogBackupForked(archive.Repository);
+            var own = previous?.Archive.Id == archive.Id ? previous.Stored?.Point : null;
+            var loss = new Loss
+            {
+                Text = "This cluster was cloned or rolled back, so it has started a new backup",
+                BackupId = archive.Id,
+                TimeMs = (own ?? point).TimeMs,
+            };
+            (archive, names, newest, point) = (new(archive.Repository, node.BackupId), [], null, new() { Losses = [loss] });
+        }
+
+        var lastNumber = Math.Max(names.LastOrDefault()?.Round.Epoch ?? 0, previous?.Number ?? 0);
+        // The wall clock is trusted only for a gap that an ordinary failover explains.
+        var gapMs = Math.Clamp(node.Runtime.WallClockMs - point.TimeMs, 0, node.Config.BackupLagMs);
+        var epoch = new BackupEpoch(node, writer, address, archive, Math.Max(node.Image.NextOffset * EpochsPerOffset, lastNumber + 1))
+        {
+            _head =
+                previous?.Archive.Id == archive.Id && previous._head.Name == newest?.Name
+                    ? previous._head
+                    : new(newest?.Name, point, node.Time.MonotonicMs() - gapMs),
             _candidates = candidates,
         };
+        epoch.OnListed(names);
+        if (epoch.IsFinalized)
+            await writer.RegisterAsync(point);
+        return epoch;
+
+        Task ChooseIdAsync() => node.ConfigureAsync([ConfigResource.AllBrokers], (MetadataImageRecords.BackupIdKey, $"{node.NewId()}"));
     }
 
     /// <summary>
     /// Returns whether no other broker can have been the coordinator since this epoch started. Otherwise a briefly fenced broker would
     /// write restore points that sort before its successor's. Every change of a broker replaces its image object.
     /// </summary>
-    public bool IsCurrent(BackupContext node) => CandidatesOf(node).SequenceEqual(_candidates, ReferenceEqualityComparer.Instance);
+    public bool IsCurrent() =>
+        node.IsCoordinator
+        && IsFinalized == node.IsFinalized
+        && CandidatesOf(node).SequenceEqual(_candidates, ReferenceEqualityComparer.Instance);
 
     /// <summary>
-    /// Returns whether the epoch can continue. It cannot if the repository has lost the newest restore point, as with a replaced volume.
+    /// Returns whether the epoch can continue. It cannot if the repository has lost the newest restore point, or if another writer has
+    /// added one that would hide those of this epoch.
     /// </summary>
-    public async Task<bool> CanContinueAsync() => !HasEnded && (_written is null || await archive.HasAsync(_written));
+    public async Task<bool> CanContinueAsync()
+    {
+        if (HasEnded || (_head.Name is { } written && !await archive.HasAsync(written)))
+            return false;
+        if (_roundCount < _nextListedRound)
+            return true;
+        var names = await archive.ListPointsAsync(isLong: _nextListedRound > 0);
+        _nextListedRound = names.Count < NamesPerListing ? 0 : _roundCount + (names.Count / NamesPerListing);
+        return names is not [.., var last] || last == _head.Name || last.Round.Epoch < number;
+    }
 
     public RoundId NextRound() => new(number, ++_roundCount);
 
-    /// <summary>Adds the completion time and the deleted items to a restore point, and writes it.</summary>
-    public async Task WriteAsync(RoundId round, RestorePoint point)
+    /// <summary>Notes which restore points the repository still contains.</summary>
+    public void OnListed(List<RestorePointName> names)
     {
-        Invariant.Check(!HasEnded && round.Epoch == number && (_written is null || _written.Round.IsBefore(round)));
-        // The garbage collector relies on this.
-        Invariant.Check(ObjectsOf(point).Except(ObjectsOf(_newest), StringComparer.Ordinal).All(name => RoundId.Of(name) == round));
-        if (point.Topics.TrueForAll(topic => topic.TimeMs == point.TimeMs))
-            point.CompleteMs = point.TimeMs;
-        point.Deleted = [.. _newest.Deleted.Concat(DeletedBefore(point)).Where(item => item.TimeMs >= Math.Max(OldestMs, 0))];
-        HasEnded = true;
-        await archive.WriteAsync(_written = new(round, point.TimeMs), point);
-        HasEnded = false;
-        _newest = point;
-        OldestMs = OldestMs < 0 ? point.TimeMs : OldestMs;
+        if (names.Count > 0)
+            (OldestMs, OldestRound) = (names.Min(name => name.TimeMs), names[0].Round);
     }
+
+    /// <summary>Adds the writer and the history to a restore point, and writes it.</summary>
+    /// <param name="monotonicMs">The monotonic clock at the time of the restore point.</param>
+    /// <param name="isRequested">An operator waits for a complete restore point, which is then pinned.</param>
+    public async Task WriteAsync(RoundId round, RestorePoint point, long monotonicMs, bool isRequested)
+    {
+        var (written, previous, _) = _head;
+        Invariant.Check(!HasEnded && round.Epoch == number && (written is null || written.Round.IsBefore(round)));
+        // The garbage collector relies on this.
+        if (written?.Round == round with { Number = round.Number - 1 })
+            Invariant.Check(ObjectsOf(point).Except(ObjectsOf(previous), StringComparer.Ordinal).All(name => RoundId.Of(name) == round));
+        if (point.Topics.TrueForAll(topic => topic.TimeMs == point.TimeMs))
+            (point.CompleteMs, point.PinnedTimes) = (point.TimeMs, isRequested ? [point.TimeMs] : []);
+        if (IsFinalized)
+            (point.Writer, point.CopyId, point.PinnedFromEpoch) = (
+                $"{writer.Id}",
+                writer.CopyId,
+                previous.PinnedFromEpoch > 0 ? previous.PinnedFromEpoch : number
+            );
+        var firstStep = previous.ClockSteps.FindLastIndex(step => !OldestRound.IsBefore(new(step.Epoch, step.Number)));
+        point.ClockSteps = [.. previous.ClockSteps.Skip(firstStep)];
+        if (written is not null && point.TimeMs - _head.WallClockAt(monotonicMs) is var jumpMs && Math.Abs(jumpMs) > ClockStepMinMs)
+            point.ClockSteps.Add(
+                new()
+                {
+                    Epoch = round.Epoch,
+                    Number = round.Number,
+                    SkewMs = SkewOf(previous) + jumpMs,
+                }
+            );
+        var oldestMs = OldestMs < 0 ? point.TimeMs : Math.Min(OldestMs, point.TimeMs);
+        new PointChanges(previous, point).Record(
+            Math.Min(oldestMs, previous.TimeMs),
+            point.TimeMs - SkewOf(point),
+            node.Config.BackupRetentionMs
+        );
+        var head = new Head(new(round, point.TimeMs), point, monotonicMs);
+        HasEnded = true;
+        await archive.WriteAsync(head.Name!, point, node.Config.BackupKey ?? "");
+        (HasEnded, _head) = (false, head);
+        if (oldestMs == point.TimeMs)
+            OldestMs = oldestMs;
+    }
+
+    private static long SkewOf(RestorePoint point) => point.ClockSteps.LastOrDefault()?.SkewMs ?? 0;
 
     /// <summary>Returns the brokers whose state decides whether this broker is the coordinator.</summary>
     private static List<BrokerImage> CandidatesOf(BackupContext node) =>
@@ -89,28 +187,8 @@ internal sealed class BackupEpoch(string address, BackupArchive archive, long nu
     private static IEnumerable<string> ObjectsOf(RestorePoint point) =>
         point.Topics.SelectMany(topic => topic.Extents.Select(extent => extent.Pack).Concat(topic.Indexes.Select(index => index.Name)));
 
-    private List<DeletedItem> DeletedBefore(RestorePoint next)
+    private sealed record Head(RestorePointName? Name, RestorePoint Point, long MonotonicMs)
     {
-        var topics = _newest.Topics.ExceptBy(next.Topics.Select(topic => topic.Id), topic => topic.Id);
-        var queues = Definitions.Of(_newest).Queues.ExceptBy(Definitions.Of(next).Queues.Select(queue => queue.Id), queue => queue.Id);
-        return
-        [
-            .. topics.Select(topic => new DeletedItem
-            {
-                Name = topic.Name,
-                TopicId = topic.Id,
-                Topic = topic.Name,
-                TimeMs = topic.TimeMs,
-                SizeBytes = topic.Partitions.Sum(one => one.SizeBytes),
-            }),
-            .. queues.Select(queue => new DeletedItem
-            {
-                Name = queue.Name,
-                TopicId = queue.TopicId,
-                VirtualHost = queue.VirtualHost,
-                Topic = queue.Topic,
-                TimeMs = _newest.TimeMs,
-            }),
-        ];
+        public long WallClockAt(long monotonicMs) => Point.TimeMs + monotonicMs - MonotonicMs;
     }
 }

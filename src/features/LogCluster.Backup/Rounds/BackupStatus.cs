@@ -6,26 +6,23 @@ namespace LogCluster.Backup.Rounds;
 /// <summary>Reports the age of the backup, for the cluster and for each topic. Thread-safe.</summary>
 internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordinator)
 {
-    /// <summary>When this broker became the coordinator, or the backup got its address, on the wall clock.</summary>
-    public long SinceMs { get; set; } = node.Runtime.WallClockMs;
+    /// <summary>When this broker became the coordinator, or the backup got its address, on the monotonic clock.</summary>
+    public long SinceMs { get; set; } = node.Time.MonotonicMs();
 
     /// <summary>The age of the last complete restore point. Without one, it is the time for which the cluster has tried.</summary>
     public long AgeMs =>
-        Math.Max(
-            0,
-            node.Runtime.WallClockMs
-                - coordinator.Epoch switch
-                {
-                    { Newest.CompleteMs: >= 0 and var completeMs } => completeMs,
-                    { OldestMs: >= 0 and var oldestMs } => oldestMs,
-                    _ => SinceMs,
-                }
-        );
+        coordinator.Epoch switch
+        {
+            { Newest.CompleteMs: >= 0 and var completeMs } epoch => AgeOf(completeMs, epoch),
+            { OldestMs: >= 0 and var oldestMs, Stored: not null } epoch => AgeOf(oldestMs, epoch),
+            _ => node.Time.MonotonicMs() - SinceMs,
+        };
 
     /// <summary>Returns the backup status for an operator.</summary>
-    /// <param name="isVisible">Whether the caller may know a topic.</param>
+    /// <param name="isVisible">Whether the caller may know a topic. The empty name stands for cluster-wide information.</param>
     public BackupResponse.BackupStatus Describe(Func<string, bool> isVisible)
     {
+        var requests = coordinator.Requests;
         var (config, image, epoch) = (node.Config, node.Image, coordinator.Epoch);
         var restored = image
             .Topics.Keys.Where(name => image.RestoreSourceOf(name) is not null && isVisible(name))
@@ -43,11 +40,17 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
             IsLate = isOn && AgeMs > config.BackupLagMs,
             LacksCredentials = isOn && image.Credentials.Users.Count > 0 && config.BackupKey is not { Length: > 0 },
             Problem = isOn ? coordinator.Problem : "",
+            IsDamaged = isOn && coordinator.Maintenance.IsDamaged,
+            MissingCount = isOn ? coordinator.Maintenance.MissingCount : 0,
+            CoordinatorId = requests.CoordinatorId,
+            RequestedCount = requests.RequestedCount,
+            ServedCount = requests.ServedCount,
+            Notes = epoch is null ? [] : NotesOf(epoch.Newest, image, isVisible),
             Topics = isOn
                 ?
                 [
                     .. TopicsOf(epoch?.Newest ?? new(), image)
-                        .Where(topic => isVisible(topic.Name))
+                        .Where(topic => isVisible(topic.Name) && (topic.IsDeleted || node.Selects(topic.Name)))
                         .OrderBy(topic => topic.Name, StringComparer.Ordinal),
                 ]
                 : [],
@@ -56,12 +59,30 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
         };
     }
 
+    /// <summary>Returns an age that a clock jump can only increase.</summary>
+    private long AgeOf(long timeMs, BackupEpoch epoch)
+    {
+        var newestMs = epoch.Newest.TimeMs;
+        return Math.Max(node.Runtime.WallClockMs, epoch.ExpectedWallClockMs) - newestMs + Math.Abs(newestMs - timeMs);
+    }
+
+    private static List<string> NotesOf(RestorePoint point, MetadataImage image, Func<string, bool> isVisible)
+    {
+        var notes = PointHistory.HintsOf(
+            point.Deleted.Where(item => isVisible(item.Topic) && !RestoreOrigin.IsRecovered(item, image)),
+            point.Losses.Where(loss => isVisible(loss.Topic))
+        );
+        if (point.ExcludedCount > 0)
+            notes.Add($"The --include and --exclude patterns omit {Plural.Of(point.ExcludedCount, "topic")} from the backup.");
+        return notes;
+    }
+
     private static List<BackupResponse.TopicStatus> TopicsOf(RestorePoint point, MetadataImage image)
     {
         List<BackupResponse.TopicStatus> topics =
         [
             .. from item in point.Deleted
-            where item.VirtualHost.Length == 0
+            where item.VirtualHost.Length == 0 && image.FindTopic(item.TopicId) is null
             select new BackupResponse.TopicStatus
             {
                 Name = item.Name,

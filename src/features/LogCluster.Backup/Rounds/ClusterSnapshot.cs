@@ -1,5 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Rules;
 using static LogCluster.Protocol.RestorePoint;
@@ -7,7 +8,7 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Rounds;
 
 /// <summary>
-/// Determines the content of a restore point without pausing the cluster. An instance serves one round.
+/// Determines the content of a restore point. An instance serves one round.
 /// <code>
 /// 1. progress   committed offsets, the states of queues, and the offset of each exchange's state
 /// 2. markers    of the transactions that have committed so far
@@ -16,43 +17,51 @@ namespace LogCluster.Backup.Rounds;
 /// </code>
 /// Consumers commit offsets only after their output is committed. The end offsets of step 3 therefore include the output for every offset
 /// that step 1 has read.
+/// Commits are paused while the committed offsets and the ends are read, after the markers of earlier commits. So a transaction is entirely
+/// inside the restore point or entirely outside. Brokers of 0.10.0 cannot pause, so this requires a finalized cluster.
 /// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
 /// </summary>
-internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, RestorePoint previous)
+internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, CommitPause pause, RestorePoint previous, long timeMs)
 {
     private static readonly SystemTopic[] Coordinators = [SystemTopic.Offsets, SystemTopic.ShareState, SystemTopic.Transactions];
 
     private readonly Dictionary<Uuid, SavedTopic> _previous = previous.Topics.ToDictionary(topic => topic.Id);
-    private readonly RestorePoint _point = new() { TimeMs = node.Runtime.WallClockMs, CompleteMs = previous.CompleteMs };
+    private readonly RestorePoint _point = new() { TimeMs = timeMs, CompleteMs = previous.CompleteMs };
+
+    /// <summary>Both marks must select the same topics, even if the patterns change between them.</summary>
+    private readonly NodeConfig _config = node.Config;
+    private readonly bool _isFiltered = node.IsFinalized;
     private bool _hasProgress;
 
     /// <summary>Returns the restore point, which lacks the new records, and the metadata that belongs to it.</summary>
     public async Task<(RestorePoint Point, MetadataImage Image)> TakeAsync()
     {
         var first = await node.FetchImageAsync();
-        // The offsets of a transaction count only with their marker.
-        if ((await AwaitMarkersAsync(first))[SystemTopic.Offsets.Name].FirstOrDefault() is { } problem)
-            throw new IOException(problem);
+        var stuck = ByTopic(await AwaitMarkersAsync(first));
         FollowTopics(first);
         await MarkAsync(first, RpcCalls.CaptureStateOffsets);
-        await ReadProgressAsync(first);
+        await ReadSharesAsync(first);
         _point.Definitions = (await Definitions.ReadAsync(node)).Encode();
 
-        var second = await node.FetchImageAsync();
-        var unmarked = await AwaitMarkersAsync(second);
-        FollowTopics(second);
-        // A topic whose restore has just ended has progress that step 1 has not read.
-        _point.Topics.RemoveAll(topic =>
-            second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
-        );
-        await MarkAsync(second, RpcCalls.CaptureEndOffsets);
+        var (second, unmarked) = (first, stuck);
+        var pauses = node.IsFinalized && node.Failpoints.PausesCommits;
+        if (pauses)
+            unmarked = ByTopic(await pause.RunAsync(first, [.. stuck.Select(topic => topic.Key)], CaptureAsync));
+        else
+            await CaptureAsync();
         // A schema is registered before its first record, so its mark must come after those of the records.
         await MarkAsync(second, RpcCalls.CaptureEndOffsets, only: RegistryCall.Topic);
         var last = await node.FetchImageAsync();
         if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
             throw new IOException($"{RegistryCall.Topic} has just been created");
+        if (last.FindTopic(SystemTopic.Transactions.Name) is not null && (IsNew(SystemTopic.Transactions) || IsNew(SystemTopic.Offsets)))
+            throw new IOException("a coordinator topic has just been created");
         if (!node.Failpoints.ReadsProgressFirst)
-            await ReadProgressAsync(first);
+        {
+            _point.Positions = await steps.ReadGroupOffsetsAsync(first);
+            await ReadSharesAsync(first);
+        }
+
         if (Array.Find(Coordinators, kind => HasOtherLeaders(first.FindTopic(kind.Name) ?? second.FindTopic(kind.Name), last)) is { } moved)
             throw new IOException($"a leader of {moved.Name} has changed");
         foreach (var topic in _point.Topics)
@@ -65,6 +74,32 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         }
 
         return (_point, second);
+
+        bool IsNew(SystemTopic kind) => first.FindTopic(kind.Name)?.Id != last.FindTopic(kind.Name)?.Id;
+
+        async Task CaptureAsync()
+        {
+            _point.Positions = await steps.ReadGroupOffsetsAsync(first);
+            _hasProgress = true;
+            second = await node.FetchImageAsync();
+            if (!pauses)
+                unmarked = ByTopic(await AwaitMarkersAsync(second));
+            FollowTopics(second);
+            // A topic whose restore has just ended has progress that step 1 has not read.
+            _point.Topics.RemoveAll(topic =>
+                second.RestoreSourceOf(topic.Name) is not null && (first.FindTopic(topic.Id) is null || first.IsRestoring(topic.Name))
+            );
+            await MarkAsync(second, RpcCalls.CaptureEndOffsets);
+        }
+    }
+
+    /// <summary>Groups the missing markers by topic. Throws <see cref="IOException"/> if committed offsets lack one.</summary>
+    private static ILookup<string, string> ByTopic(AwaitMarkersResponse[] shards)
+    {
+        var problems = shards
+            .SelectMany(shard => shard.Topics)
+            .ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
+        return problems[SystemTopic.Offsets.Name].FirstOrDefault() is { } problem ? throw new IOException(problem) : problems;
     }
 
     private static CaptureOffsetsRequest.TopicMarks MarksOf(SavedTopic topic, IEnumerable<SavedPartition> partitions) =>
@@ -80,27 +115,14 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
         && image.FindTopic(asked.Id) is { } now
         && asked.Partitions.Any(one => one.Value.LeaderEpoch != now.Partitions[one.Key].LeaderEpoch);
 
-    private async Task ReadProgressAsync(MetadataImage image)
-    {
-        _point.Positions =
-        [
-            .. (await steps.SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets)).SelectMany(shard => shard.Positions),
-        ];
-        _point.Shares =
-        [
+    private async Task ReadSharesAsync(MetadataImage image) =>
+        _point.Shares = [
             .. (await steps.SendToShardsAsync(SystemTopic.ShareState, image, RpcCalls.ReadShareStates)).SelectMany(shard => shard.Shares),
         ];
-        _hasProgress = true;
-    }
 
-    /// <summary>Waits for pending transaction markers, and returns the missing ones by topic.</summary>
-    private async Task<ILookup<string, string>> AwaitMarkersAsync(MetadataImage image)
-    {
-        var shards = node.Failpoints.WaitsForMarkers
-            ? await steps.SendToShardsAsync(SystemTopic.Transactions, image, RpcCalls.AwaitMarkers)
-            : [];
-        return shards.SelectMany(shard => shard.Topics).ToLookup(topic => topic.Name, topic => topic.Problem, StringComparer.Ordinal);
-    }
+    /// <summary>Waits for pending transaction markers, and returns the missing ones.</summary>
+    private async Task<AwaitMarkersResponse[]> AwaitMarkersAsync(MetadataImage image) =>
+        node.Failpoints.WaitsForMarkers ? await steps.SendToShardsAsync(SystemTopic.Transactions, image, RpcCalls.AwaitMarkers) : [];
 
     /// <summary>
     /// Aligns the restore point with the topics and partitions of an image. Entries are shared with the previous one until replaced.
@@ -108,8 +130,11 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Rest
     private void FollowTopics(MetadataImage image)
     {
         var known = _point.Topics.ToDictionary(topic => topic.Id);
-        _point.Topics = [];
-        foreach (var topic in image.Topics.Values.Where(topic => BackupKeys.Covers(topic, image)))
+        var selected = image
+            .Topics.Values.Where(topic => BackupKeys.Covers(topic, image))
+            .ToLookup(topic => !_isFiltered || BackupKeys.Selects(topic.Name, _config));
+        (_point.Topics, _point.ExcludedCount) = ([], selected[false].Count());
+        foreach (var topic in selected[true])
         {
             var before = _previous.GetValueOrDefault(topic.Id) ?? new();
             var saved = known.GetValueOrDefault(topic.Id)

@@ -22,6 +22,29 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
     /// <summary>The maximum pack size, which S3 accepts in one request.</summary>
     private static int PackBytesMax => Knob.Of(8 << 20, min: 1_024);
 
+    /// <summary>Returns the pack size limit, which is at most one second of the throttled throughput.</summary>
+    public static int PackBytesOf(BackupContext node) => (int)Math.Min(PackBytesMax, node.Config.BackupMaxBytesPerSecond);
+
+    /// <summary>Starts a new generation of these partitions, so that they are copied again from their log start offsets.</summary>
+    public static void Restart(SavedTopic topic, Predicate<SavedPartition> isAffected)
+    {
+        if (topic.Partitions.TrueForAll(isAffected))
+            (topic.Indexes, topic.Extents) = ([], []);
+        topic.Partitions = topic.Partitions.ConvertAll(saved =>
+            isAffected(saved)
+                ? new()
+                {
+                    Index = saved.Index,
+                    Generation = saved.Generation + 1,
+                    StartOffset = saved.StartOffset,
+                    CopiedOffset = saved.StartOffset,
+                    EndOffset = saved.EndOffset,
+                    LastEpoch = saved.LastEpoch,
+                }
+                : saved
+        );
+    }
+
     /// <summary>Uploads packs, adds their extents to the restore point, and timestamps the complete topics.</summary>
     public async Task RunAsync(RestorePoint point, MetadataImage image)
     {
@@ -87,7 +110,7 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
             Address = epoch.Address,
             BackupId = epoch.Archive.Id,
             Pack = NextName("pack"),
-            BytesMax = (int)Math.Min(PackBytesMax, node.Config.BackupMaxBytesPerSecond),
+            BytesMax = PackBytesOf(node),
             Topic = upload.Topic.Name,
             TopicId = upload.Topic.Id,
             Partitions = upload.Partitions,
@@ -95,6 +118,8 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
         var copied = await steps.SendAsync(leader, RpcCalls.UploadPack, request);
         if (copied.Extents.FindLast(extent => extent.LengthBytes > 0) is { } last)
             await epoch.Archive.ConfirmAsync(copied.TopicId, last);
+        var packBytes = copied.Extents.Sum(extent => extent.LengthBytes);
+        copied.Extents.ForEach(extent => extent.PackBytes = packBytes);
         lock (upload.Topic.Extents)
         {
             upload.Topic.Extents.AddRange(copied.Extents);
@@ -103,7 +128,7 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
 
         upload.Partitions.Clear();
         upload.Partitions.AddRange(copied.Partitions.Where(IsBehind));
-        await pacer.PayAsync(copied.Extents.Sum(extent => extent.LengthBytes), node.Stopping);
+        await pacer.PayAsync(packBytes, node.Stopping);
     }
 
     private async Task CompactIndexAsync(SavedTopic topic)
@@ -115,7 +140,8 @@ internal sealed class PackScheduler(BackupContext node, StepSender steps, Backup
         catch (InvalidDataException e)
         {
             // The next round copies the topic again.
-            (topic.Problem, topic.Partitions, topic.Indexes, topic.Extents) = (e.Message, [], [], []);
+            topic.Problem = e.Message;
+            Restart(topic, _ => true);
         }
     }
 

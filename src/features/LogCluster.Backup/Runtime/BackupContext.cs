@@ -11,6 +11,7 @@ using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService;
+using LogCluster.Rules;
 using LogCluster.SchemaRegistry;
 using Microsoft.Extensions.Logging;
 
@@ -51,6 +52,9 @@ public sealed class BackupContext
     /// <summary>The repository address; empty while the backup is disabled.</summary>
     internal string Address => Config.BackupUrl ?? "";
 
+    /// <summary>Whether all nodes understand the backup format and the calls that release 0.11 has added.</summary>
+    internal bool IsFinalized => Image.IsFinalizedAt(ReleaseLevel.V011);
+
     internal TimeProvider Time => Runtime.Time;
 
     internal ILogger Log => Runtime.Logging.Of(LogArea.Storage);
@@ -65,6 +69,9 @@ public sealed class BackupContext
     /// </summary>
     internal string BackupId =>
         Config.BackupId is { } id && Image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MetadataImageRecords.BackupIdKey) ? id : "";
+
+    /// <summary>Returns whether the include and exclude patterns select a topic. Older brokers would not release an excluded log.</summary>
+    internal bool Selects(string topic) => !IsFinalized || BackupKeys.Selects(topic, Config);
 
     internal Uuid NewId()
     {
@@ -86,13 +93,20 @@ public sealed class BackupContext
     }
 
     /// <summary>Changes settings, and waits until this node knows them. A null value removes its key.</summary>
-    internal async Task ConfigureAsync(IEnumerable<ConfigResource> resources, params IEnumerable<(string Key, string? Value)> settings)
+    internal Task ConfigureAsync(IEnumerable<ConfigResource> resources, params IEnumerable<(string Key, string? Value)> settings) =>
+        ConfigureAsync(resources, ConfigOperation.Set, settings);
+
+    internal async Task ConfigureAsync(
+        IEnumerable<ConfigResource> resources,
+        ConfigOperation operation,
+        params IEnumerable<(string Key, string? Value)> settings
+    )
     {
         const int ResourcesPerRequest = 1_000;
         var changes = settings.Select(setting => new IncrementalAlterConfigsRequest.AlterableConfig
         {
             Name = setting.Key,
-            ConfigOperation = (sbyte)(setting.Value is null ? ConfigOperation.Delete : ConfigOperation.Set),
+            ConfigOperation = (sbyte)(setting.Value is null ? ConfigOperation.Delete : operation),
             Value = setting.Value,
         });
         foreach (var some in resources.Chunk(ResourcesPerRequest))

@@ -27,6 +27,20 @@ internal static partial class BackupEvents
     )]
     public static partial void LogBackupHoldEnded(this ILogger logger);
 
+    [LoggerMessage(
+        EventId = EventIds.BackupForked,
+        Level = LogLevel.Warning,
+        Message = "Another copy of this cluster has written to the backup in {Bucket}, so this cluster starts a new backup there"
+    )]
+    public static partial void LogBackupForked(this ILogger logger, BackupRepository bucket);
+
+    [LoggerMessage(
+        EventId = EventIds.BackupDamaged,
+        Level = LogLevel.Warning,
+        Message = "Backup objects of {Topic} are missing or corrupt; uploading {Count} partitions again"
+    )]
+    public static partial void LogBackupDamaged(this ILogger logger, string topic, int count);
+
     [LoggerMessage(EventId = EventIds.TopicRestored, Level = LogLevel.Information, Message = "Restored {Names} from {Bucket}")]
     public static partial void LogTopicRestored(this ILogger logger, string names, BackupRepository bucket);
 

@@ -23,6 +23,18 @@ public sealed record BackupFailpoints
     /// </summary>
     public bool RewindsExchanges { get; init; } = true;
 
+    /// <summary>Pauses commits while log ends are marked. Otherwise a restore point may contain a part of a transaction.</summary>
+    public bool PausesCommits { get; init; } = true;
+
+    /// <summary>Preserves the extents that were uploaded during a repack. Otherwise adopting the repack loses their records.</summary>
+    public bool RebasesRepacks { get; init; } = true;
+
+    /// <summary>Retains replaced packs while an older restore point references them.</summary>
+    public bool MarksOlderPoints { get; init; } = true;
+
+    /// <summary>The length of a day for thinning restore points, so that a test need not simulate weeks.</summary>
+    public long DayMs { get; init; } = TimeSpan.MillisecondsPerDay;
+
     /// <summary>Runs after the end of a log is marked, so that a test can delay the marks of the remaining logs.</summary>
     public Func<TopicPartition, Task> AfterEndMark { get; init; } = _ => Task.CompletedTask;
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
@@ -10,14 +11,30 @@ namespace LogCluster.Backup.Runtime;
 /// </summary>
 internal sealed class SavedMetadata(BackupContext node)
 {
+    /// <summary>The topic settings that decide when records are deleted.</summary>
+    public static readonly string[] RetentionKeys =
+    [
+        "cleanup.policy",
+        "retention.ms",
+        "retention.bytes",
+        "delete.retention.ms",
+        "min.compaction.lag.ms",
+    ];
+
     /// <summary>The last encrypted credentials, cached because key derivation is slow.</summary>
     private (object? Users, string? Key, byte[] Box) _sealed = (null, null, []);
 
-    public static List<IMetadataRecord> RecordsOf(RestorePoint point) => point.Metadata.ConvertAll(MetadataRecordCodec.Read);
+    /// <summary>Decodes the unencrypted records. It drops those that no backup writes there, such as forged credentials.</summary>
+    public static List<IMetadataRecord> RecordsOf(RestorePoint point) =>
+        point.Metadata.ConvertAll(MetadataRecordCodec.Read).FindAll(IsSaved);
+
+    public static int HashOf(string user) => (int)Crc32C.Compute(Encoding.UTF8.GetBytes(user));
 
     /// <summary>Decrypts the credential records of a restore point; null if the key is wrong.</summary>
     public static List<IMetadataRecord>? CredentialsOf(RestorePoint point, string key) =>
-        SecretBox.Open(point.Credentials.Span, key) is { } plain ? RecordsOf(VersionPrefix.DecodeRecord<RestorePoint>(plain, out _)) : null;
+        SecretBox.Open(point.Credentials.Span, key) is { } plain
+            ? VersionPrefix.DecodeRecord<RestorePoint>(plain, out _).Metadata.ConvertAll(MetadataRecordCodec.Read)
+            : null;
 
     public static List<ReadOnlyMemory<byte>> Encode(IEnumerable<IMetadataRecord> records) =>
         [.. records.Select(record => (ReadOnlyMemory<byte>)MetadataRecordCodec.Write(record))];
@@ -27,6 +44,12 @@ internal sealed class SavedMetadata(BackupContext node)
         point.NextProducerId = image.NextProducerId;
         point.Metadata = Encode(MetadataImageRecords.Of(image).Where(IsSaved));
         point.UserCount = image.Credentials.Users.Count;
+        point.UserHashes = [.. image.Credentials.Users.Keys.Select(HashOf).Order()];
+        var defaults = new TopicConfigs(node.Config, TopicConfigs.NoOverrides);
+        point.TopicDefaults =
+        [
+            .. RetentionKeys.Select(name => new RestorePoint.TopicDefault { Name = name, Value = defaults.Text(name)! }),
+        ];
         if (point.UserCount == 0 || node.Config.BackupKey is not { Length: > 0 } key)
             return;
         if (!ReferenceEquals(_sealed.Users, image.Credentials.Users) || _sealed.Key != key)

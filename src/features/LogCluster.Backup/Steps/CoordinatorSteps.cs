@@ -10,7 +10,7 @@ namespace LogCluster.Backup.Steps;
 /// <summary>Reads and restores the state of this broker's group, share and transaction coordinators. Thread-safe.</summary>
 internal sealed class CoordinatorSteps(BackupContext node)
 {
-    private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
@@ -59,11 +59,26 @@ internal sealed class CoordinatorSteps(BackupContext node)
     }
 
     /// <summary>Waits for the markers of the transactions that are committing now. Returns the topics that still lack one.</summary>
-    public async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard)
+    public Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard) => AwaitMarkersAsync(shard, MarkerTimeout, []);
+
+    /// <summary>Pauses commits, and waits up to half of the lease for the markers of earlier commits.</summary>
+    public async Task<AwaitMarkersResponse> PauseCommitsAsync(CommitLeaseRequest request)
+    {
+        node.Transactions.Commits.Pause(request.LeaseId, request.DurationMs);
+        var timeout = TimeSpan.FromMilliseconds(request.DurationMs / 2);
+        var shards = await request.Shards.Select(shard => AwaitMarkersAsync(shard, timeout, request.StuckTopics)).InOrderAsync();
+        return new() { Topics = [.. shards.SelectMany(shard => shard.Topics)] };
+    }
+
+    /// <summary>Returns the committed offsets in several partitions of <c>__consumer_offsets</c>.</summary>
+    public async Task<SavedOffsetList> ReadAllGroupOffsetsAsync(List<int> shards) =>
+        new() { Positions = [.. (await shards.Select(ReadGroupOffsetsAsync).InOrderAsync()).SelectMany(shard => shard.Positions)] };
+
+    private async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard, TimeSpan timeout, List<string> stuckTopics)
     {
         var startedAt = node.Time.GetTimestamp();
         var missing = await ListAsync();
-        while (missing.Count > 0 && node.Time.GetElapsedTime(startedAt) < MarkerTimeout)
+        while (missing.Exists(one => !stuckTopics.Contains(one.Partition.Topic)) && node.Time.GetElapsedTime(startedAt) < timeout)
         {
             await Task.Delay(MarkerPause, node.Time, CancellationToken.None);
             missing = [.. missing.Intersect(await ListAsync())];

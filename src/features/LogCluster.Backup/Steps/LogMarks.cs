@@ -38,14 +38,17 @@ internal sealed class LogMarks(BackupContext node)
             var startOffset = led.Log.LogStartOffset;
             var highWatermark = await FindHighWatermarkAsync(led);
             var compactedOffset = led.Log.CompactedOffset ?? 0;
-            if (IsCompactedSince(saved, led, saved.CopiedOffset) || MustCopyAgain(saved, led.Log))
+            saved.IsTruncated = !HasEndOf(saved, led.Log) || HasOtherLastBatch(saved, led.Log);
+            saved.IsTrimmed = led.Backup.TrimmedOffset > saved.StartOffset;
+            if (saved.IsTruncated || IsCompactedSince(saved, led, saved.CopiedOffset) || IsMostlyObsolete(saved, led.Log))
                 (saved.Generation, saved.StartOffset, saved.CopiedOffset, saved.AddedBytes) = (saved.Generation + 1, 0, 0, 0);
             if (startOffset > saved.StartOffset)
                 (saved.StartOffset, saved.AddedBytes) = (startOffset, 0);
             saved.CopiedOffset = Math.Max(saved.CopiedOffset, saved.StartOffset);
             (saved.StateOffset, saved.CompactedOffset, saved.LeaderEpoch) = (highWatermark, compactedOffset, led.Leadership.Epoch.Value);
             SetEnd(saved, led.Log, highWatermark);
-            led.BackedUpOffset = Math.Min(led.BackedUpOffset, saved.CopiedOffset);
+            led.Backup.CopiedOffset = Math.Min(led.Backup.CopiedOffset, saved.CopiedOffset);
+            led.Backup.ReadOffset = saved.CopiedOffset;
         });
 
     /// <summary>Records the high watermark of each log as the end offset of the restore point.</summary>
@@ -82,9 +85,10 @@ internal sealed class LogMarks(BackupContext node)
 
     private static void Release(Partition replica, long offset)
     {
-        if (replica.BackedUpOffset == offset)
+        replica.Backup.ReadOffset = long.MaxValue;
+        if (replica.Backup.CopiedOffset == offset)
             return;
-        replica.BackedUpOffset = offset;
+        replica.Backup.CopiedOffset = offset;
         replica.SignalChange();
     }
 
@@ -98,16 +102,12 @@ internal sealed class LogMarks(BackupContext node)
     private static long SizeOf(PartitionLog log) =>
         log.RemoteStatus is { } tier ? Math.Max(log.SizeBytes, tier.RemoteBytes + tier.UncopiedBytes) : log.SizeBytes;
 
-    /// <summary>Returns whether the log has diverged from its copy, or the copy is mostly obsolete.</summary>
-    private static bool MustCopyAgain(SavedPartition saved, PartitionLog log) =>
-        !HasEndOf(saved, log)
-        || HasOtherLastBatch(saved, log)
-        || (
-            saved.CopiedOffset == saved.EndOffset
-            && !log.View.HasRemotePart
-            && saved.AddedBytes > (2 * log.SizeBytes) + GarbageBytesMin
-            && log.LogStartOffset <= saved.StartOffset
-        );
+    /// <summary>Returns whether compaction has shrunk the log to less than half of its copy.</summary>
+    private static bool IsMostlyObsolete(SavedPartition saved, PartitionLog log) =>
+        saved.CopiedOffset == saved.EndOffset
+        && !log.View.HasRemotePart
+        && saved.AddedBytes > (2 * log.SizeBytes) + GarbageBytesMin
+        && log.LogStartOffset <= saved.StartOffset;
 
     /// <summary>
     /// Detects divergence by the checksum of the last copied batch. A cluster restored from disk copies reuses leader epochs.

@@ -1,8 +1,8 @@
 using LogCluster.Backup.Runtime;
-using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.SchemaRegistry;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Steps;
@@ -21,17 +21,14 @@ internal sealed class LogRestorer
     private static readonly TimeSpan ReplicationTimeout = TimeSpan.FromSeconds(10);
 
     private readonly BackupContext _node;
-    private readonly BackupArchive _archive;
-    private readonly RestoreLogRequest _request;
     private readonly SavedPartition _saved;
     private readonly Partition _partition;
     private readonly LeaderEpoch _epoch;
 
-    public LogRestorer(BackupContext node, RestoreLogRequest request)
+    public LogRestorer(BackupContext node, Uuid targetId, SavedPartition saved)
     {
-        (_node, _request, _saved) = (node, request, request.Partition);
-        _archive = new(node.Repositories.At(request.Address), request.BackupId);
-        _partition = node.Partitions.Find(request.TargetId, _saved.Index)
+        (_node, _saved) = (node, saved);
+        _partition = node.Partitions.Find(targetId, _saved.Index)
             ?? throw new IOException($"broker {node.Self} lacks partition {_saved.Index}");
         _epoch = _partition.Leadership.Epoch;
         CheckLeading();
@@ -39,31 +36,29 @@ internal sealed class LogRestorer
 
     private static int AppendBytesMax => Knob.Of(1 << 20);
 
-    private long EndOffset => _partition.Log.LogEndOffset;
+    public long EndOffset => _partition.Log.LogEndOffset;
 
-    /// <summary>Appends the extents that continue the log, and returns the new log end offset.</summary>
-    public async Task<RestoreLogResponse> FillAsync()
+    /// <summary>Returns whether appending an extent would leave no offset gap.</summary>
+    public bool Accepts(Extent extent) => extent.FromOffset <= Math.Max(EndOffset, _saved.StartOffset);
+
+    /// <summary>Throws <see cref="IOException"/> unless the disk has room for these bytes and for the writes of other topics.</summary>
+    public void CheckSpace(long bytes)
     {
-        if (_node.Partitions.Directories.Of(_partition.Log).LacksHeadroom())
+        if (_node.Partitions.Directories.Of(_partition.Log).LacksHeadroom(bytes))
             throw new IOException($"the disk of broker {_node.Self} is nearly full");
-        // The followers fetch the last step while this one downloads.
-        var previousEnd = EndOffset;
-        var wanted = new Queue<Extent>(_request.Extents.Where(extent => extent.EndOffset > previousEnd));
-        if (wanted.TryPeek(out var first) && first.FromOffset <= Math.Max(previousEnd, _saved.StartOffset))
-            await AppendAllAsync(wanted);
-        await WaitForReplicasAsync(previousEnd);
-        return new() { LogEndOffset = EndOffset };
     }
 
     /// <summary>Completes a filled log: aborts open transactions, rewinds an exchange, flushes, and sets the log start offset.</summary>
-    public async Task<RestoreLogResponse> FinishAsync()
+    public async Task<RestoreLogResponse> FinishAsync(int reservedSchemaId)
     {
         if (_saved.StartOffset == _saved.EndOffset)
             SkipTo(_saved.EndOffset);
         if (EndOffset < _saved.EndOffset)
             throw new IOException($"the new leader of {_partition.TopicPartition} lacks records");
         if (_node.Failpoints.AbortsOpenTransactions)
-            AbortTransactions();
+            AbortTransactions(long.MaxValue);
+        if (reservedSchemaId > 0)
+            ReserveSchemaId(reservedSchemaId);
         if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))
             RestoredExchange.Rewind(_partition, _epoch, _saved.StateOffset, _node.Exchanges);
         await WaitForReplicasAsync(EndOffset);
@@ -86,46 +81,21 @@ internal sealed class LogRestorer
             throw ReplicasMissing();
     }
 
-    /// <summary>Downloads and appends extents. It prefetches only with memory that is free now, so two steps cannot deadlock.</summary>
-    private async Task AppendAllAsync(Queue<Extent> wanted)
+    private void ReserveSchemaId(int id)
     {
-        var budget = _node.Runtime.Budgets.Backup;
-        var loading = new Queue<(Extent Extent, PooledBuffer Buffer, Task Done)>();
-        try
-        {
-            while (wanted.Count + loading.Count > 0)
-            {
-                while (loading.Count < StepSender.StepsAtOnce && wanted.TryPeek(out var next))
-                {
-                    if (loading.Count == 0)
-                        await budget.AcquireAsync(next.LengthBytes, cancellation: CancellationToken.None);
-                    else if (!budget.TryAcquire(next.LengthBytes))
-                        break;
-                    var buffer = new PooledBuffer(next.LengthBytes, budget);
-                    loading.Enqueue((wanted.Dequeue(), buffer, _archive.ReadAsync(_request.SourceId, next, buffer.Memory)));
-                }
-
-                var (extent, loaded, done) = loading.Dequeue();
-                using (loaded)
-                {
-                    await done;
-                    Append(extent, loaded.Memory);
-                }
-            }
-        }
-        finally
-        {
-            foreach (var (_, buffer, done) in loading)
-            {
-                await done.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-                buffer.Dispose();
-            }
-        }
+        var record = SavedSchemas.Reserve(id);
+        using var batch = new RecordBatchBuilder { BaseOffset = EndOffset, LeaderEpoch = _epoch };
+        batch.Append(_node.Runtime.WallClockMs, record.Key, record.Value);
+        Append(batch.Build());
     }
 
-    private void Append(Extent extent, Memory<byte> batches)
+    /// <summary>Appends the batches of an extent that the log lacks. An extent without a pack stands for skipped damage.</summary>
+    public void Append(Extent extent, Memory<byte> batches)
     {
         CheckLeading();
+        // The lost offsets may include an abort marker. Without it, the producer's next commit would expose the aborted records.
+        if (extent.Pack.Length == 0)
+            AbortTransactions(extent.EndOffset);
         while (!batches.IsEmpty && HeaderOf(batches) is var known && known.NextOffset <= Math.Max(EndOffset, _saved.StartOffset))
             batches = batches[known.SizeBytes..];
         if (!batches.IsEmpty)
@@ -185,10 +155,12 @@ internal sealed class LogRestorer
         }
     }
 
-    private void AbortTransactions()
+    private void AbortTransactions(long belowOffset)
     {
         foreach (var open in _partition.Log.GetProducers().Where(producer => producer.TransactionFirstOffset is not null))
         {
+            if (EndOffset >= belowOffset)
+                return;
             using var marker = new RecordBatchBuilder { BaseOffset = EndOffset, LeaderEpoch = _epoch };
             new EndTransactionMarker(IsCommit: false, Math.Max(0, open.CoordinatorEpoch)).AppendTo(
                 marker,
@@ -206,7 +178,7 @@ internal sealed class LogRestorer
             throw new IOException($"{_partition.TopicPartition} takes no records: {error}");
     }
 
-    private async Task WaitForReplicasAsync(long offset)
+    public async Task WaitForReplicasAsync(long offset)
     {
         var outcome = await _partition.HighWatermark.WaitForAsync(offset, ReplicationTimeout);
         CheckLeading();

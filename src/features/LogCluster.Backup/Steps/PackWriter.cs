@@ -100,6 +100,9 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
                 minOneBatch: true,
                 committedOnly: false
             );
+            // A consumer may have read and deleted these records after its offset was saved. A restore must deliver them again.
+            if (read.Error == ErrorCode.OffsetOutOfRange)
+                read = replica.Log.ReadDeleted(saved.CopiedOffset, _buffer.Length - _length, saved.EndOffset);
             if (
                 read.Slice is not null
                 || (read is { Error: ErrorCode.None, IsRemote: false } && saved.EndOffset == replica.Log.LogEndOffset)

@@ -43,6 +43,34 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         return results;
     }
 
+    /// <summary>Sends one step to each leader of an internal topic, all concurrently.</summary>
+    /// <param name="requestOf">Creates the request for the partitions that one broker leads.</param>
+    public async Task<TResponse[]> SendToLeadersAsync<TRequest, TResponse>(
+        TopicImage? topic,
+        RpcCall<TRequest, TResponse> call,
+        Func<List<int>, TRequest> requestOf
+    )
+        where TRequest : class, IMessage<TRequest>
+        where TResponse : class, IMessage<TResponse>
+    {
+        var leaders = topic?.Partitions.Keys.GroupBy(shard => LeaderOf(topic, shard)).ToList() ?? [];
+        var results = new TResponse[leaders.Count];
+        var running = leaders.Select(led => SendAsync(led.Key, call, requestOf([.. led]))).ToList();
+        await running.Index().ForEachAsync(int.MaxValue, async one => results[one.Index] = await one.Item);
+        return results;
+    }
+
+    /// <summary>Reads the committed offsets of all groups.</summary>
+    public async Task<List<RestorePoint.SavedPosition>> ReadGroupOffsetsAsync(MetadataImage image)
+    {
+        var lists = node.IsFinalized
+            ? await SendToLeadersAsync(image.FindTopic(SystemTopic.Offsets.Name), RpcCalls.ReadAllGroupOffsets, shards =>
+                new() { Shards = shards }
+            )
+            : await SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
+        return [.. lists.SelectMany(list => list.Positions)];
+    }
+
     /// <summary>Sends a step to a broker, which may be this one.</summary>
     public async Task<TResponse> SendAsync<TRequest, TResponse>(NodeId broker, RpcCall<TRequest, TResponse> call, TRequest request)
         where TRequest : class, IMessage<TRequest>

@@ -78,6 +78,8 @@ public static class RpcCalls
         new(RpcId.CancelRestore, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
     public static RpcCall<BackupRequest, BackupResponse> ResumeRestoredTopics { get; } =
         new(RpcId.ResumeRestoredTopics, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<BackupRequest, BackupResponse> ListRestorePoints { get; } =
+        new(RpcId.ListRestorePoints, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
 
     // Backup and restore steps, from the backup coordinator to a broker.
     public static RpcCall<ShardRequest, SavedOffsetList> ReadGroupOffsets { get; } =
@@ -108,6 +110,16 @@ public static class RpcCalls
         new(RpcId.SkipProducerIds, ClusterAction, SmallBytes, StepSeconds, Idempotent);
     public static RpcCall<RestoreSchemasRequest, EmptyMessage> RestoreSchemas { get; } =
         new(RpcId.RestoreSchemas, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<CommitLeaseRequest, AwaitMarkersResponse> PauseCommits { get; } =
+        new(RpcId.PauseCommits, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+    public static RpcCall<CommitLeaseRequest, ResumeCommitsResponse> ResumeCommits { get; } =
+        new(RpcId.ResumeCommits, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<ShardsRequest, SavedOffsetList> ReadAllGroupOffsets { get; } =
+        new(RpcId.ReadAllGroupOffsets, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<RestoreExtentsRequest, RestoreExtentsResponse> RestoreExtents { get; } =
+        new(RpcId.RestoreExtents, ClusterAction, BulkBytes, 2 * TransferSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, DiskSpaceResponse> DescribeDiskSpace { get; } =
+        new(RpcId.DescribeDiskSpace, ClusterAction, SmallBytes, StepSeconds, Idempotent);
 
     // From the backup coordinator to the active controller.
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =
@@ -126,6 +138,7 @@ public static class RpcCalls
             BackupAction.DescribeRestore => DescribeRestore,
             BackupAction.CancelRestore => CancelRestore,
             BackupAction.Release => ResumeRestoredTopics,
+            BackupAction.List => ListRestorePoints,
             _ => null,
         };
 }

@@ -26,7 +26,6 @@ public sealed class Partition
     private volatile bool _isClosed;
     private volatile bool _isOffline;
     private int _isChangeSignalled;
-    private long _backedUpOffset;
 
     /// <param name="highWatermark">As of the last checkpoint; the log may have been truncated or deleted past it since.</param>
     public Partition(
@@ -125,15 +124,11 @@ public sealed class Partition
 
     public long LastStableOffset => Log.LastStableOffset(HighWatermark.Current);
 
-    /// <summary>The backup needs no record below this offset from this replica. It is 0 after a start, until the next point.</summary>
-    public long BackedUpOffset
-    {
-        get => Volatile.Read(ref _backedUpOffset);
-        set => Volatile.Write(ref _backedUpOffset, value);
-    }
+    /// <summary>The records that the backup still needs from this replica.</summary>
+    public BackupHold Backup { get; } = new();
 
     /// <summary>Retention and compaction may work below this offset.</summary>
-    public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, BackedUpOffset) : HighWatermark.Current;
+    public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, Backup.CopiedOffset) : HighWatermark.Current;
 
     /// <summary>True while this node leads the partition and its log accepts appends.</summary>
     public bool CanAppend => !_isClosed && Leader is not null && !Log.IsFailed;
@@ -438,6 +433,8 @@ public sealed class Partition
                 return (ErrorCode.OffsetOutOfRange, offset, null);
             if (cause is not (RemovalCause.Request or RemovalCause.Leader))
                 target = Math.Min(target, RemovableEndOffset);
+            else if (cause == RemovalCause.Request)
+                Backup.TrimmedOffset = Math.Max(Backup.TrimmedOffset, target);
             try
             {
                 var refused = Log.Retention.AdvanceLogStartOffset(target, cause);
@@ -460,7 +457,7 @@ public sealed class Partition
     /// <param name="isShortOfSpace">A tiered log then keeps no segment that the bucket has.</param>
     public int DeleteOldSegments(long wallClockMs, bool isShortOfSpace = false)
     {
-        var endOffset = Math.Min(HighWatermark.Current, Math.Max(RemovableEndOffset, Log.LogStartOffset));
+        var endOffset = Math.Min(HighWatermark.Current, _settings.IsBackedUp ? Backup.FindDeletableEnd(Log) : long.MaxValue);
         var deleted = Log.Retention.DeleteOldSegments(endOffset, wallClockMs, isShortOfSpace);
         if (deleted > 0)
             NotifyWatches();

@@ -17,7 +17,7 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>A further check of each batch before its append. Null on ordinary topics, which take every valid batch.</summary>
     public IRecordRule? Rule { get; init; }
 
-    /// <summary>A backup copies the log, so records stay until it has them; see <see cref="Partition.BackedUpOffset"/>.</summary>
+    /// <summary>A backup copies the log, so records stay until it has them; see <see cref="BackupHold"/>.</summary>
     public bool IsBackedUp { get; init; }
 
     /// <summary>A restore is filling the log. For clients it has no leader.</summary>

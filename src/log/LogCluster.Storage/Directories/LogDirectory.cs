@@ -187,7 +187,10 @@ public sealed class LogDirectory : IDisposable
     /// Beside these bytes, less than an eighth of the disk is free, and less than 512 MiB. That headroom is for records that must be
     /// written before others can go. False if the disk does not answer.
     /// </summary>
-    public bool LacksHeadroom(long neededBytes = 0) => HasLessFree(totalBytes => neededBytes + Math.Min(totalBytes / 8, HeadroomBytesMax));
+    public bool LacksHeadroom(long neededBytes = 0) => HasLessFree(totalBytes => neededBytes + HeadroomOf(totalBytes));
+
+    /// <summary>Returns the bytes that must stay free on a disk of this size; see <see cref="LacksHeadroom"/>.</summary>
+    public static long HeadroomOf(long totalBytes) => Math.Min(totalBytes / 8, HeadroomBytesMax);
 
     private bool HasLessFree(Func<long, long> bytesOfTotal)
     {

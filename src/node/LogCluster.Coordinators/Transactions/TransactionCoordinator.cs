@@ -25,7 +25,11 @@ public sealed class TransactionCoordinator : ICoordinator
     {
         (_settings, _context, _markers, _time) = (settings, context, markers, time);
         _shards = new CoordinatorShards<TransactionStateMachine>(context, Open);
+        Commits = new(time);
     }
+
+    /// <summary>Lets a backup pause commits briefly.</summary>
+    public CommitGate Commits { get; }
 
     public int PartitionCount
     {
@@ -159,10 +163,16 @@ public sealed class TransactionCoordinator : ICoordinator
         var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
         var next = await AfterEndAsync(
             producer.TransactionalId,
-            () =>
-                GrantAsync(producer.TransactionalId, (machine, freshId) =>
-                    machine.End(new EndTxnCommand(producer, request.Committed, hasOwnEpoch, freshId))
-                ),
+            async () =>
+            {
+                if (request.Committed)
+                    await Commits.WaitAsync();
+                return await GrantAsync(producer.TransactionalId, (machine, freshId) =>
+                    !request.Committed || Commits.TryPass()
+                        ? machine.End(new EndTxnCommand(producer, request.Committed, hasOwnEpoch, freshId))
+                        : ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions)
+                );
+            },
             grant => grant.Error
         );
         return new EndTxnResponse

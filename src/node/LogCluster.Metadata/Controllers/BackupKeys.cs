@@ -1,5 +1,8 @@
+using System.IO.Enumeration;
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -7,15 +10,27 @@ namespace LogCluster.Metadata.Controllers;
 public static class BackupKeys
 {
     public const string Prefix = "logcluster.backup.";
+    public const string WritersKey = Prefix + "writers";
+    public const string OriginKey = "restore.origin";
 
     /// <summary>The keys that only a restore gives a topic.</summary>
-    public static IReadOnlyList<string> OfRestore { get; } = [MetadataImage.RestoreSourceKey, MetadataImage.RestoreIncompleteKey];
+    public static IReadOnlyList<string> OfRestore { get; } =
+    [MetadataImage.RestoreSourceKey, MetadataImage.RestoreIncompleteKey, OriginKey];
 
     public static bool IsOfBackup(string key) => key.StartsWith(Prefix, StringComparison.Ordinal);
 
     /// <summary>Whether a backup copies the log of a topic. Of the cluster's own topics it has the state instead.</summary>
     public static bool Covers(TopicImage topic, MetadataImage image) =>
         SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
+
+    /// <summary>Returns whether the include and exclude patterns select a topic. Any record may need the schema registry topic.</summary>
+    public static bool Selects(string topic, NodeConfig config) =>
+        (config.BackupTopicsInclude is [] || topic == RegistryCall.Topic || Matches(config.BackupTopicsInclude, topic))
+        && !Matches(config.BackupTopicsExclude, topic);
+
+    /// <summary>Returns whether a topic name matches one of these patterns, which may contain <c>*</c> and <c>?</c>.</summary>
+    public static bool Matches(IEnumerable<string> patterns, string topic) =>
+        patterns.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, topic, ignoreCase: false));
 
     /// <summary>AlterConfigs removes all keys that it does not name. That must neither end a backup nor expire restored records.</summary>
     internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
@@ -30,6 +45,7 @@ public static class BackupKeys
     internal static Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values) =>
         OfRestore
             .Append(MetadataImageRecords.BackupIdKey)
+            .Append(WritersKey)
             .FirstOrDefault(key => old.GetValueOrDefault(key) != values.GetValueOrDefault(key))
             is { } changed
             ? new(ErrorCode.InvalidConfig, $"Only logctl backup and logctl restore change {changed}.")

@@ -79,7 +79,7 @@ public static class TopicSettings
         return new PartitionSettings(log, validation, topic.MinInsyncReplicas)
         {
             Rule = ruleOf(named, topic, image.Owners),
-            IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image),
+            IsBackedUp = node.BackupUrl is { Length: > 0 } && BackupKeys.Covers(named, image) && BackupKeys.Selects(named.Name, node),
             IsRestoring = topic.RestoreIncomplete,
             SuspendsExpiry = isRestored,
             Schemas = DemandOf(topic),

@@ -38,6 +38,8 @@ public sealed class BackupClient(Cluster cluster)
             try
             {
                 var result = await SendAsync(call, request ?? new());
+                if (result.Response?.Status is { CoordinatorId.IsZero: true } && (request?.Include ?? request?.Exclude) is not null)
+                    throw new AdminException("The brokers have ignored --include and --exclude. Upgrade them, and repeat the command.");
                 if (result.IsSuccess)
                     return result.Response;
                 if (!result.Code.IsRetriable() || delay.IsOver)
@@ -56,8 +58,14 @@ public sealed class BackupClient(Cluster cluster)
     {
         // The time is read first, because the round may begin before the response to its request is made.
         var status = (await CallAsync(BackupAction.Describe)).Status!;
-        await CallAsync(BackupAction.BackUpNow, new() { Topics = [.. copyAgain] });
-        for (var (askedMs, soundAt) = (status.WallClockMs, cluster.Time.GetTimestamp()); status.CompleteMs < askedMs; )
+        var (askedMs, request) = (status.WallClockMs, new BackupRequest { Topics = [.. copyAgain] });
+        var asked = status = (await CallAsync(BackupAction.BackUpNow, request)).Status!;
+        // Only a coordinator of 0.10.0, which does not count requests, is judged by its clock.
+        for (
+            var soundAt = cluster.Time.GetTimestamp();
+            asked.CoordinatorId.IsZero ? status.CompleteMs < askedMs : status.ServedCount < asked.RequestedCount;
+
+        )
         {
             if (ProblemOf(status) is not { } problem)
                 soundAt = cluster.Time.GetTimestamp();
@@ -65,6 +73,8 @@ public sealed class BackupClient(Cluster cluster)
                 throw new AdminException($"The backup is not complete: {problem}.");
             await Task.Delay(PollPause, cluster.Time, cancellation);
             status = (await CallAsync(BackupAction.Describe)).Status!;
+            if (status.CoordinatorId != asked.CoordinatorId)
+                asked = status = (await CallAsync(BackupAction.BackUpNow, request)).Status!;
         }
 
         return status;
@@ -109,6 +119,7 @@ public sealed class BackupClient(Cluster cluster)
         {
             BackupAction.Describe => "Cannot describe the backup",
             BackupAction.Start or BackupAction.BackUpNow => "Cannot back up",
+            BackupAction.List => "Cannot list the restore points",
             BackupAction.Stop => "Cannot stop the backup",
             BackupAction.CancelRestore => "Cannot cancel the restore",
             BackupAction.Release => "Cannot release the topics",

@@ -14,6 +14,8 @@ public static class BackupChecks
             return (null, problems);
         if (status.IsLate || status.Problem.Length > 0)
             problems.Add(new Finding.BackupHeldUp(status.IsLate, BackupClient.ProblemOf(status)));
+        if (status.IsDamaged || status.MissingCount > 0)
+            problems.Add(new Finding.BackupDamaged(status.IsDamaged, status.MissingCount));
         if (status.LacksCredentials)
             problems.Add(new Finding.BackupWithoutKey());
         if (status.Incomplete.Count > 0)

@@ -24,6 +24,7 @@ public abstract record Finding
                 or Ownerless
                 or CronsOwnerless
                 or BackupHeldUp
+                or BackupDamaged
                 or BackupWithoutKey
                 or RestoreIncomplete
                 or RestoreUnreleased;
@@ -103,6 +104,9 @@ public abstract record Finding
 
     /// <param name="Problem">Null if the copy is only too slow.</param>
     public sealed record BackupHeldUp(bool IsLate, string? Problem) : Finding;
+
+    /// <param name="AffectsLatest">False if only earlier restore points lack objects.</param>
+    public sealed record BackupDamaged(bool AffectsLatest, int MissingCount) : Finding;
 
     public sealed record BackupWithoutKey : Finding;
 

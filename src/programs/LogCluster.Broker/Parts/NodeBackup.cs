@@ -6,6 +6,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Rpc;
+using LogCluster.Protocol;
 using LogCluster.Storage.Objects;
 
 namespace LogCluster.Broker.Parts;
@@ -51,6 +52,35 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
             "s",
             "The age beyond which the backup is late: logcluster.backup.lag.ms."
         );
+        AddGauge(
+            "backup.missing.objects",
+            service => service.MissingCount,
+            "Objects that retained restore points lacked in the last check."
+        );
+        AddGauge(
+            "restore.running",
+            service => service.Restore is { } report ? (report.IsRunning ? 1 : 0) : null,
+            "1 while this broker coordinates a restore, and 0 afterwards."
+        );
+        AddGauge(
+            "restore.completed.offsets",
+            service => service.Restore?.Items.Sum(item => item.RestoredOffsets),
+            "Offsets that the current or last restore has written."
+        );
+        AddGauge(
+            "restore.remaining.offsets",
+            service =>
+                service.Restore?.Items.Where(item => item.State == RestoreState.Pending).Sum(item => item.Offsets - item.RestoredOffsets),
+            "Offsets that the current restore still has to write."
+        );
+        AddGauge(
+            "restore.differences",
+            service =>
+                service.Restore is { } report
+                    ? report.Differences.Count + report.Items.Count(item => item.State == RestoreState.Failed)
+                    : null,
+            "Failed items, conflicts and other differences that the current or last restore has reported."
+        );
     }
 
     /// <summary>Registers the handlers of the backup calls. The first call builds the service.</summary>
@@ -89,6 +119,14 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
         await Task.Yield();
         await service.RunAsync();
     }
+
+    private void AddGauge(string name, Func<BackupService, long?> read, string description) =>
+        node.Metrics?.Meter.CreateObservableGauge(
+            $"logcluster.{name}",
+            IEnumerable<Measurement<long>> () =>
+                _service is { IsValueCreated: true } && read(_service.Value) is { } value ? [new(value)] : [],
+            description: description
+        );
 
     private IEnumerable<Measurement<double>> Measure(Func<long, long> millisecondsOf) =>
         _service is { IsValueCreated: true, Value.AgeMs: { } ageMs } ? [new(millisecondsOf(ageMs) / 1000.0)] : [];

@@ -96,6 +96,13 @@ public static class CheckedReads
         return read;
     }
 
+    /// <summary>
+    /// Reads batches below the log start offset, for a backup that began before their deletion. The caller verifies the checksums.
+    /// Errors: OFFSET_OUT_OF_RANGE once the segment has left the disk.
+    /// </summary>
+    public static ReadResult ReadDeleted(this PartitionLog log, long offset, int maxBytes, long upToOffset) =>
+        LogReader.ReadDeleted(log.View, offset, maxBytes, upToOffset);
+
     private static bool HasRecords(LogSlice slice)
     {
         // An emptied batch is only a header, so the length spares most fetches a read.

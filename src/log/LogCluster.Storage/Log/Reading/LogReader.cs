@@ -35,6 +35,8 @@ internal static class LogReader
                     continue;
                 }
 
+                if (read.Offset < view.LogStartOffset)
+                    return ReadResult.Failed(ErrorCode.OffsetOutOfRange);
                 if (TryRead(view, read.Offset, read.MaxBytes, read.UpToOffset, read.MinOneBatch, read.CommittedOnly) is { } result)
                     return result;
             }
@@ -47,6 +49,11 @@ internal static class LogReader
                 return ReadResult.Failed(ErrorCode.KafkaStorageError);
         }
     }
+
+    /// <summary>See <see cref="CheckedReads.ReadDeleted"/>.</summary>
+    public static ReadResult ReadDeleted(LogView view, long offset, int maxBytes, long upToOffset) =>
+        (offset < view.BaseOffset ? null : TryRead(view, offset, maxBytes, upToOffset, minOneBatch: true, committedOnly: false))
+        ?? ReadResult.Failed(ErrorCode.OffsetOutOfRange);
 
     private static ReadResult ReadRemote(IRemoteLog? remote, LogView view, in LogRead read)
     {
@@ -74,7 +81,7 @@ internal static class LogReader
     /// <summary>Reads from one view of the log; null when the view is outdated.</summary>
     private static ReadResult? TryRead(LogView view, long offset, int maxBytes, long upToOffset, bool minOneBatch, bool committedOnly)
     {
-        if (offset < view.LogStartOffset || offset > view.LogEndOffset)
+        if (offset > view.LogEndOffset)
             return ReadResult.Failed(ErrorCode.OffsetOutOfRange);
         upToOffset = Math.Min(upToOffset, view.LogEndOffset);
         if (offset >= upToOffset)

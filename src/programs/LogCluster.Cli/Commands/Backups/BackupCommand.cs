@@ -17,6 +17,7 @@ internal static class BackupCommand
             Start(common),
             Status(common),
             Now(common),
+            BackupListCommand.Create(common),
             BackupVerifyCommand.Create(common),
             Stop(common),
         };
@@ -31,6 +32,8 @@ internal static class BackupCommand
         };
         var lag = Parameter.WithValue<string?>("--lag", "DURATION", "The backup is at most so far behind. At first 5m.");
         var keep = Parameter.WithValue<string?>("--keep", "DURATION", "How long you can go back. At first 7d.");
+        var include = Parameter.Repeatable("--include", "PATTERN", "Back up only matching topics (* and ?); repeatable. '' resets it.");
+        var exclude = Parameter.Repeatable("--exclude", "PATTERN", "Omit matching topics (* and ?); repeatable. '' resets it.");
         var deleteOlder = new Option<bool>("--delete-older") { Description = "Allows a shorter --keep that deletes points at once." };
         return new LogctlCommand(
             "start",
@@ -43,6 +46,8 @@ internal static class BackupCommand
             lag,
             keep,
             deleteOlder,
+            include,
+            exclude,
             options.Throttle,
             options.KeyFile,
         }.WithChange(common, async context =>
@@ -54,6 +59,8 @@ internal static class BackupCommand
                 LagMs = DurationMsOf(context, lag),
                 RetentionMs = DurationMsOf(context, keep),
                 BytesPerSecond = options.RateOf(context),
+                Include = context.Get(include) is [_, ..] included ? string.Join(',', included) : null,
+                Exclude = context.Get(exclude) is [_, ..] excluded ? string.Join(',', excluded) : null,
             };
             if (request.RetentionMs > 0 && !context.Get(deleteOlder))
                 await RefuseLossAsync(context, request.RetentionMs);
@@ -80,7 +87,7 @@ internal static class BackupCommand
     private static LogctlCommand Status(CommonOptions common) =>
         new LogctlCommand(
             "status",
-            "Shows the age of the backup for each topic, also deleted ones. The exit code is 1 if it is off or late.",
+            "Shows the age of the backup for each topic, also deleted ones. The exit code is 1 if it is off, late or damaged.",
             "logctl backup status"
         ).WithAction(common, async context =>
         {
@@ -108,7 +115,8 @@ internal static class BackupCommand
                 Say(context, "The points from before its stop can still be restored, with --from ADDRESS.");
             foreach (var problem in BackupChecks.Of(status).Problems)
                 Say(context, FindingText.Of(problem).Replace(" See: logctl backup status", "", StringComparison.Ordinal));
-            return status.Address.Length == 0 || status.IsLate ? ExitCode.Failed : ExitCode.Done;
+            status.Notes.ForEach(note => Say(context, note));
+            return status.Address.Length == 0 || status.IsLate || status.IsDamaged ? ExitCode.Failed : ExitCode.Done;
         });
 
     private static LogctlCommand Now(CommonOptions common)

@@ -13,7 +13,10 @@ internal sealed class BackupOptions
     private const int RateMin = 1_024;
 
     public Option<string?> KeyFile { get; } =
-        Parameter.WithValue<string?>("--key-file", "FILE", "A file with the key that encrypts the credentials of users.");
+        Parameter.WithValue<string?>("--key-file", "FILE", "A file with the key that signs restore points and encrypts user credentials.");
+
+    public Option<bool> AllowUnauthenticated { get; } =
+        new("--allow-unauthenticated") { Description = "Accept a restore point that the key has not signed, such as one from 0.10.0." };
 
     public Option<string?> Throttle { get; } =
         Parameter.WithValue<string?>("--throttle", "SIZE", "The most bytes that the cluster copies each second (50MB), or none.");

@@ -29,19 +29,24 @@ internal static class BackupVerifyCommand
             options.At,
             options.Backup,
             options.KeyFile,
+            options.AllowUnauthenticated,
         }.WithAction(common, async context =>
         {
             var (address, atMs, key) = (Parse(context.Get(typed)), options.TimeOf(context), options.KeyOf(context));
-            using IObjectStore store = address.S3 is { } bucket
-                ? new S3Store(bucket)
-                : new DirectoryStore(PosixDisk.Instance, address.Directory!);
+            using var store = Open(address);
             var archive = await FindAsync(new(address, store, TimeProvider.System, context.Cancellation), context.Get(options.Backup));
             var faults = new List<string>();
-            var names = (await archive.ListPointsAsync()).Where(name => atMs < 0 || name.TimeMs <= atMs).Reverse();
-            var (_, point) = await archive.ReadFirstAsync(names, faults)
+            var names = RestorePointName.AtOrBefore(await archive.ListPointsAsync(isLong: true), atMs);
+            var stored = await archive.ReadFirstAsync(names, faults)
                 ?? throw new LogctlException($"Cannot verify: {faults.FirstOrDefault("the backup has no point that old")}.");
+            var (point, unsigned) = (stored.Point, key.Length == 0 ? "no key was given" : archive.FindSignatureFault(stored, key));
+            if (unsigned is not null && key.Length > 0 && !context.Get(options.AllowUnauthenticated))
+                throw new LogctlException($"Cannot verify: {unsigned}. Check --key-file, or add --allow-unauthenticated.");
             await CheckTopicsAsync(context, archive, point, faults);
             CheckCredentials(context, point, key, faults);
+            if (unsigned is not null)
+                Say(context, $"Warning: the restore point is unauthenticated, because {unsigned}.");
+            PointHistory.HintsOf([], point.Losses).ForEach(hint => Say(context, hint));
             faults.ForEach(fault => Say(context, $"Problem: {fault}."));
             foreach (var gone in point.Deleted.Where(item => item.VirtualHost.Length == 0))
                 Say(context, $"The deleted topic {gone.Name} is not in this point. To check it, use --at {TimeText.ToIso(gone.TimeMs)}.");
@@ -53,7 +58,10 @@ internal static class BackupVerifyCommand
         });
     }
 
-    private static BucketAddress Parse(string text)
+    public static IObjectStore Open(BucketAddress address) =>
+        address.S3 is { } bucket ? new S3Store(bucket) : new DirectoryStore(PosixDisk.Instance, address.Directory!);
+
+    public static BucketAddress Parse(string text)
     {
         try
         {

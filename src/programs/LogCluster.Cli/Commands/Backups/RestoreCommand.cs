@@ -59,18 +59,37 @@ internal static class RestoreCommand
             "N",
             "Replicas of each partition. Default: as before, as far as the cluster's size and default allow."
         );
-        var except = Parameter.Repeatable("--except", "TOPIC", "Leaves this topic out, or with _schemas the schemas; repeatable.");
+        var except = Parameter.Repeatable("--except", "PATTERN", "Omit matching topics (* and ?); _schemas omits schemas. Repeatable.");
         var withUsers = new Option<bool>("--with-users") { Description = "Also adds the users, ACLs and quotas that the cluster lacks." };
         var withoutUsers = new Option<bool>("--without-users") { Description = "Leaves them out, also in an empty cluster." };
+        var skipDamaged = new Option<bool>("--skip-damaged") { Description = "Restore around damaged objects, and list the offset gaps." };
+        var ignoreSpace = new Option<bool>("--ignore-disk-space")
+        {
+            Description = "Start even if the estimated size exceeds the free disk space.",
+        };
         Option[] own = scope switch
         {
             RestoreScope.Topic => [newName],
             RestoreScope.Queue => [newName, host],
-            _ => [withUsers, withoutUsers, options.KeyFile],
+            _ => [withUsers, withoutUsers],
         };
         if (scope != RestoreScope.All)
             command.Add(name);
-        foreach (var option in own.Concat([except, options.At, from, options.Backup, replicas, options.Throttle, execute]))
+        foreach (
+            var option in own.Concat([
+                except,
+                options.At,
+                from,
+                options.Backup,
+                replicas,
+                options.Throttle,
+                options.KeyFile,
+                options.AllowUnauthenticated,
+                skipDamaged,
+                ignoreSpace,
+                execute,
+            ])
+        )
             command.Add(option);
         return command.WithChange(common, async context =>
         {
@@ -89,6 +108,9 @@ internal static class RestoreCommand
                 BackupId = context.Get(options.Backup) ?? "",
                 AtMs = options.TimeOf(context),
                 Key = options.KeyOf(context),
+                AllowsUnauthenticated = context.Get(options.AllowUnauthenticated),
+                SkipsDamage = context.Get(skipDamaged),
+                IgnoresDiskSpace = context.Get(ignoreSpace),
                 BytesPerSecond = options.RateOf(context),
                 ReplicationFactor = context.Get(replicas) ?? -1,
                 WithUsers = (sbyte)(
@@ -101,7 +123,8 @@ internal static class RestoreCommand
             var report = context.Get(execute) ? await RunAsync(context, request, preview) : preview;
             Show(context, report, preview);
             ExecuteOption.Remind(context, execute);
-            return report.Problem.Length > 0 || report.Items.Exists(item => item.State == RestoreState.Failed)
+            return
+                report.Problem.Length > 0 || report.Differences.Count > 0 || report.Items.Exists(item => item.State == RestoreState.Failed)
                 ? ExitCode.Failed
                 : ExitCode.Done;
         });
@@ -160,14 +183,18 @@ internal static class RestoreCommand
                 );
         }
 
-        Say(context, $"This is the state of {TimeText.ToIso(report.TimeMs)}. Later records are missing, and later work is repeated.");
+        Say(
+            context,
+            $"Using backup {report.BackupId} at {TimeText.ToIso(report.TimeMs)}. "
+                + "Later records are missing, and later work is repeated."
+        );
         foreach (var moved in preview.Lowered)
             Say(context, $"Group {moved.Group} goes back from offset {moved.From} to {moved.To} in {moved.Topic}-{moved.Partition}.");
-        foreach (var note in preview.Notes.Union(report.Notes, StringComparer.Ordinal))
+        foreach (var note in preview.Notes.Union(report.Notes, StringComparer.Ordinal).Concat(report.Differences))
             Say(context, note);
-        foreach (var item in report.Items.Where(item => item.Problem.Length > 0))
+        foreach (var item in report.Items.Where(item => item.State == RestoreState.Failed))
             Say(context, $"The {item.Kind} {item.Name} cannot be restored: {item.Problem}.");
-        if (!isPreview && report.Items.Exists(item => item.Problem.Length > 0))
+        if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Failed))
             Say(context, "Before you try another point with --at, free the names: logctl restore cancel");
         if (report.Problem.Length > 0)
             Say(context, $"The restore has stopped, because {report.Problem}. Repeat the command to go on.");
@@ -179,6 +206,7 @@ internal static class RestoreCommand
         item.State switch
         {
             RestoreState.Pending => isPreview ? new("would be restored") : new("incomplete", Tone: Tone.Bad),
+            RestoreState.Restored or RestoreState.Exists when item.Problem.Length > 0 => new("conflict", Tone: Tone.Bad),
             RestoreState.Restored => new("restored", Tone: Tone.Good),
             RestoreState.Exists => new("exists, left alone", Tone: Tone.Warning),
             _ => new("failed", Tone: Tone.Bad),

@@ -1,0 +1,233 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Records;
+using static LogCluster.Protocol.RestorePoint;
+
+namespace LogCluster.Backup.Format;
+
+/// <summary>
+/// Merges the small and mostly obsolete packs of one topic into packs with one extent per partition. It only adds objects, which take
+/// effect when a later restore point adopts them, so a crash leaves only garbage. Throws <see cref="IOException"/>, and
+/// <see cref="InvalidDataException"/> for a damaged index. An instance serves one run.
+/// </summary>
+/// <param name="round">Names the new objects. No restore point uses this round.</param>
+/// <param name="throttle">Waits before the given number of bytes is rewritten, or throws to stop the run.</param>
+public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId round, MemoryBudget budget, Func<long, Task> throttle)
+{
+    /// <summary>Packs above an eighth of the maximum are efficient to read, and rewriting them would store their bytes twice.</summary>
+    private const int SmallFraction = 8;
+
+    /// <summary>The number of full indexes whose extents are in memory together, which is about 6 MB.</summary>
+    private const int IndexesPerChunk = 4;
+
+    private readonly ExtentReader _reader = new(archive, topic.Id, budget);
+    private readonly List<IndexObject> _indexes = [];
+
+    /// <summary>Obsolete bytes may contain values that compaction has erased, so none may stay.</summary>
+    private readonly bool _mustErase = topic.Partitions.Exists(saved => saved is { CompactedOffset: > 0, Generation: > 0 });
+
+    private List<Extent> _recent = [];
+    private int _objectCount;
+
+    public required int PackBytesMax { get; init; }
+
+    public Uuid TopicId => topic.Id;
+
+    /// <summary>The partitions with a corrupt extent. Their packs are not rewritten.</summary>
+    public HashSet<int> Damaged { get; } = [];
+
+    /// <summary>Writes and verifies the new packs and indexes. Returns whether there is anything to adopt.</summary>
+    public async Task<bool> RunAsync()
+    {
+        var (indexes, extents, hasChanged) = (new List<IndexObject>(), new List<Extent>(), false);
+        await foreach (var (index, page) in new ExtentIndex(archive, topic).ReadPagesAsync())
+        {
+            extents.AddRange(page);
+            if (index is not null)
+                indexes.Add(index);
+            if (index is not null && extents.Count < IndexesPerChunk * ExtentIndex.MergedCountMax)
+                continue;
+            var repacked = await RepackAsync(extents);
+            var isSparse =
+                indexes.Count > IndexesPerChunk * IndexesPerChunk || indexes.Sum(one => (long)one.ExtentCount) > 2L * extents.Count;
+            if (isSparse || !repacked.SequenceEqual(extents, ReferenceEqualityComparer.Instance))
+            {
+                await WriteIndexesAsync(repacked);
+                hasChanged = true;
+            }
+            else
+            {
+                _indexes.AddRange(indexes);
+                _recent = index is null ? page : [];
+            }
+
+            (indexes, extents) = ([], []);
+        }
+
+        return hasChanged;
+    }
+
+    /// <summary>Returns the extent list for a later version of the topic: the repacked extents, then those uploaded since.</summary>
+    public async Task<(List<IndexObject> Indexes, List<Extent> Extents)> RebaseAsync(SavedTopic later)
+    {
+        var extents = _recent.ToList();
+        foreach (
+            var index in later.Indexes.ExceptBy(topic.Indexes.Select(one => one.Name), one => one.Name, StringComparer.Ordinal).Append(null)
+        )
+            extents.AddRange((await new ExtentIndex(archive, later).ReadAsync(index)).Where(IsNewer));
+        return (_indexes, extents);
+
+        bool IsNewer(Extent extent) =>
+            topic.Partitions.ElementAtOrDefault(extent.Partition) is not { } saved
+            || extent.Generation != saved.Generation
+            || extent.FromOffset >= saved.CopiedOffset;
+    }
+
+    private static IEnumerable<List<Extent>> SplitByPack(List<Extent> extents)
+    {
+        for (var (start, end) = (0, 1); end <= extents.Count; end++)
+        {
+            if (end < extents.Count && extents[end].Pack == extents[start].Pack)
+                continue;
+            yield return extents[start..end];
+            start = end;
+        }
+    }
+
+    /// <summary>Merges only neighbouring packs, which preserves the offset order of each partition.</summary>
+    private async Task<List<Extent>> RepackAsync(List<Extent> extents)
+    {
+        var (result, run, runBytes) = (new List<Extent>(), new Queue<Pack>(), 0);
+        foreach (var pack in SplitByPack(extents).Select(Measure))
+        {
+            var stays = !pack.IsWasteful && pack.UsedBytes >= PackBytesMax / SmallFraction;
+            if (stays || runBytes + pack.UsedBytes > PackBytesMax)
+                await EndRunAsync();
+            run.Enqueue(pack);
+            runBytes += pack.UsedBytes;
+            if (stays)
+                await EndRunAsync();
+        }
+
+        await EndRunAsync();
+        return result;
+
+        async Task EndRunAsync()
+        {
+            // A pack is rewritten only if it grows by half, so each byte is rewritten a logarithmic number of times.
+            while (
+                run.TryPeek(out var first) && !first.IsWasteful && (run.Count == 1 || first.UsedBytes > 2 * (runBytes - first.UsedBytes))
+            )
+            {
+                result.AddRange(run.Dequeue().Extents);
+                runBytes -= first.UsedBytes;
+            }
+
+            if (run.Count > 0)
+                result.AddRange(await MergeAsync([.. run.SelectMany(pack => pack.Extents)], runBytes));
+            (run, runBytes) = ([], 0);
+        }
+    }
+
+    private Pack Measure(List<Extent> extents)
+    {
+        var (usedBytes, sizeBytes) = (extents.Sum(extent => extent.LengthBytes), extents[0].PackBytes);
+        var liveBytes = extents.Sum(extent =>
+            (double)extent.LengthBytes * (extent.EndOffset - StartOf(extent)) / (extent.EndOffset - extent.FromOffset)
+        );
+        var isMostlyObsolete = 2 * liveBytes < Math.Max(sizeBytes, ExtentReader.EndOf(extents[^1]));
+        return new(extents, usedBytes, usedBytes > 0 && (isMostlyObsolete || (_mustErase && usedBytes != sizeBytes)));
+    }
+
+    private long StartOf(Extent extent) => Math.Max(extent.FromOffset, topic.Partitions[extent.Partition].StartOffset);
+
+    private async Task<List<Extent>> MergeAsync(List<Extent> sources, int sizeBytes)
+    {
+        await throttle(sizeBytes);
+        var (merged, name, position) = (new SortedDictionary<int, Extent>(), NextName("pack"), 0);
+        foreach (var own in sources.GroupBy(extent => extent.Partition).OrderBy(own => own.Key))
+        {
+            var (generation, offset) = (own.First().Generation, StartOf(own.First()));
+            merged[own.Key] = new()
+            {
+                Partition = own.Key,
+                Generation = generation,
+                FromOffset = offset,
+                EndOffset = offset,
+                Pack = name,
+                Position = position,
+            };
+            position += own.Sum(extent => extent.LengthBytes);
+        }
+
+        await budget.AcquireAsync(sizeBytes, cancellation: CancellationToken.None);
+        using (var buffer = new PooledBuffer(sizeBytes, budget))
+        {
+            await foreach (var loaded in _reader.ReadAsync(sources, heldBytes: sizeBytes))
+            {
+                if (!TryAppend(loaded, merged[loaded.Extent.Partition], buffer.Span))
+                    Damaged.Add(loaded.Extent.Partition);
+            }
+
+            if (Damaged.Overlaps(merged.Keys))
+                return sources;
+            if (Seal([.. merged.Values], buffer.Span) is > 0 and var length)
+                await archive.WritePackAsync(topic.Id, name, buffer.Memory[..length]);
+        }
+
+        // The sources will be deleted, so every byte of their replacement is read back.
+        await foreach (var loaded in _reader.ReadAsync(merged.Values))
+        {
+            if (loaded.Damage is { } damage)
+                throw new IOException($"after repacking, {damage}");
+        }
+
+        return [.. merged.Values];
+    }
+
+    /// <summary>Appends the batches from the log start offset on. Returns false for damage or a gap, which merging would hide.</summary>
+    private bool TryAppend(LoadedExtent source, Extent target, Span<byte> pack)
+    {
+        if (source.Damage is not null || StartOf(source.Extent) != target.EndOffset)
+            return false;
+        var batches = source.Batches.Span;
+        while (RecordBatchView.TryRead(batches, out var batch) == BatchReadStatus.Complete && batch.LastOffset < target.EndOffset)
+            batches = batches[batch.SizeBytes..];
+        batches.CopyTo(pack[ExtentReader.EndOf(target)..]);
+        target.Checksum = (int)Crc32C.Append((uint)target.Checksum, batches);
+        (target.EndOffset, target.LengthBytes) = (source.Extent.EndOffset, target.LengthBytes + batches.Length);
+        return true;
+    }
+
+    /// <summary>Closes the gaps that dropped batches have left, and returns the pack size.</summary>
+    private static int Seal(List<Extent> extents, Span<byte> pack)
+    {
+        var length = 0;
+        foreach (var extent in extents)
+        {
+            pack.Slice(extent.Position, extent.LengthBytes).CopyTo(pack[length..]);
+            (extent.Position, length) = (length, length + extent.LengthBytes);
+        }
+
+        extents.ForEach(extent => extent.PackBytes = length);
+        return length;
+    }
+
+    /// <summary>Stores all extents of a pack in the same index, so that one page shows how much of the pack is live.</summary>
+    private async Task WriteIndexesAsync(List<Extent> extents)
+    {
+        var page = new List<Extent>();
+        foreach (var pack in SplitByPack(extents))
+        {
+            page.AddRange(pack);
+            if (page.Count < ExtentIndex.MergedCountMax && !ReferenceEquals(pack[^1], extents[^1]))
+                continue;
+            _indexes.Add(new() { Name = NextName("index"), ExtentCount = page.Count });
+            await archive.WriteIndexAsync(topic.Id, _indexes[^1].Name, page);
+            page = [];
+        }
+    }
+
+    private string NextName(string ending) => $"{round}-{++_objectCount}.{ending}";
+
+    private sealed record Pack(List<Extent> Extents, int UsedBytes, bool IsWasteful);
+}

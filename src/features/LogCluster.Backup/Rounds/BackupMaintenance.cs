@@ -1,0 +1,226 @@
+using System.Collections.Concurrent;
+using LogCluster.Backup.Runtime;
+using LogCluster.Node.Runtime;
+using static LogCluster.Protocol.RestorePoint;
+
+namespace LogCluster.Backup.Rounds;
+
+/// <summary>
+/// Maintains the repository in the background. A pass deletes expired and thinned restore points, collects garbage, checks for missing
+/// objects, and repacks. Its results take effect in later restore points, and the next pass waits for those. Only the backup loop calls the
+/// methods; any thread may read the properties.
+/// </summary>
+/// <param name="restoringMs">Returns the time of the restore point that this broker is restoring, if any.</param>
+/// <param name="wake">Starts the next backup round.</param>
+internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<long?> restoringMs, Action wake)
+{
+    private const int PassesPerRetention = 16;
+    private const long IntervalMsMax = 6 * TimeSpan.MillisecondsPerHour;
+
+    /// <summary>The interval after a failure. A failed write is also assumed to take effect within this time, or never.</summary>
+    private const long RetryMs = 2 * TimeSpan.MillisecondsPerMinute;
+
+    private readonly RestoreLocks _locks = new(node.Time);
+    private readonly ConcurrentQueue<(BackupEpoch Epoch, Repacker Repacker)> _repacked = [];
+    private readonly ConcurrentDictionary<(Uuid TopicId, int Partition, int Generation), bool> _damaged = [];
+
+    /// <summary>The topics that have left the backup during this pass. If one returns, its generations restart from zero.</summary>
+    private readonly HashSet<Uuid> _removed = [];
+
+    private (long StartMs, long RetentionMs, string Place) _last;
+    private (RoundId Round, long SinceMs)? _stall;
+    private RoundId? _repackRound;
+    private int _adoptedCount;
+    private volatile bool _isHealing;
+    private volatile string _problem = "";
+
+    public Task Running { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Why the last pass failed; empty if it did not.</summary>
+    public string Problem => _problem;
+
+    /// <summary>Whether the latest complete restore point has lost objects that are not uploaded again yet.</summary>
+    public bool IsDamaged => !_damaged.IsEmpty || _isHealing;
+
+    /// <summary>The number of objects that retained restore points lacked in the last pass.</summary>
+    public int MissingCount { get; private set; }
+
+    /// <summary>Returns the topics that the next round starts from: with repacked extents, and without unusable copies.</summary>
+    /// <param name="copyAgain">The topics that an operator wants copied from their start.</param>
+    public async Task<List<SavedTopic>> PrepareAsync(BackupEpoch epoch, List<string> copyAgain)
+    {
+        var topics = epoch.Newest.Topics.ToDictionary(
+            topic => topic.Id,
+            topic => new SavedTopic
+            {
+                Name = topic.Name,
+                Id = topic.Id,
+                TimeMs = topic.TimeMs,
+                Partitions = topic.Partitions,
+                Indexes = topic.Indexes,
+                Extents = topic.Extents,
+            }
+        );
+        var finished = _repacked.ToArray();
+        _adoptedCount = finished.Length;
+        foreach (var (_, repacker) in finished.Where(one => one.Epoch == epoch && !_removed.Contains(one.Repacker.TopicId)))
+            await AdoptAsync(repacker, topics[repacker.TopicId]);
+        // The gap in the round numbers makes the garbage collector read the next restore point.
+        if (finished.Length > 0)
+            epoch.NextRound();
+        var erasedBeforeMs = epoch.SteadyMs - node.Config.BackupRetentionMs;
+        foreach (var topic in topics.Values)
+        {
+            // All compacted partitions restart together, because they share packs.
+            var erases =
+                topic.TimeMs == epoch.Newest.TimeMs
+                && topic.Partitions.Exists(saved => saved.ObsoleteSinceMs > 0 && saved.ObsoleteSinceMs <= erasedBeforeMs);
+            PackScheduler.Restart(topic, saved =>
+                copyAgain.Contains(topic.Name)
+                || (erases && saved.ObsoleteSinceMs > 0)
+                || _damaged.ContainsKey((topic.Id, saved.Index, saved.Generation))
+            );
+        }
+
+        return [.. topics.Values];
+    }
+
+    /// <summary>Discards the results that a written restore point has adopted.</summary>
+    public void OnWritten(RestorePoint previous, RestorePoint point)
+    {
+        for (; _adoptedCount > 0; _adoptedCount--)
+            _repacked.TryDequeue(out _);
+        if (Running.IsCompleted && _repacked.IsEmpty)
+            _repackRound = null;
+        var topics = point.Topics.ToDictionary(topic => topic.Id);
+        _removed.UnionWith(previous.Topics.Select(topic => topic.Id).Except(topics.Keys));
+        (_isHealing, _stall) = (IsDamaged && point.CompleteMs != point.TimeMs, null);
+        foreach (
+            var key in _damaged.Keys.Where(key =>
+                topics.GetValueOrDefault(key.TopicId)?.Partitions.ElementAtOrDefault(key.Partition)?.Generation != key.Generation
+            )
+        )
+            _damaged.TryRemove(key, out _);
+    }
+
+    /// <summary>Starts a pass if one is due.</summary>
+    /// <param name="isStalled">The round could not write to the repository. The pass then only frees space.</param>
+    public void StartIfDue(BackupEpoch epoch, bool isStalled)
+    {
+        var (nowMs, retentionMs, place) = (node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
+        var intervalMs = Math.Min(retentionMs / PassesPerRetention, isStalled || _problem.Length > 0 ? RetryMs : IntervalMsMax);
+        var isDue = nowMs - _last.StartMs >= intervalMs || (retentionMs, place) != (_last.RetentionMs, _last.Place);
+        if (!isDue || !Running.IsCompleted || (!isStalled && !_repacked.IsEmpty) || epoch.Stored is not { } newest)
+            return;
+        _last = (nowMs, retentionMs, place);
+        _repacked.Clear();
+        _removed.Clear();
+        // A failed write may still take effect, and reference the last repack. Once it cannot, the packs of failed rounds are garbage too.
+        var settled = isStalled && nowMs - _stall?.SinceMs >= RetryMs ? _stall!.Value.Round : null;
+        if (isStalled && (_stall is null || settled is not null))
+            _stall = (epoch.NextRound(), nowMs);
+        var repackRound = isStalled || !epoch.IsFinalized ? null : _repackRound = epoch.NextRound();
+        var limit = isStalled ? _repackRound : null;
+        var retention = new PointRetention(newest, epoch.SteadyMs, retentionMs, node.Failpoints.DayMs);
+        Running = node.Runtime.Loops.RunAsync("backup maintenance", async () =>
+        {
+            try
+            {
+                var problem = await CollectAsync(epoch, retention, usual => settled ?? (limit?.IsBefore(usual) == true ? limit : usual));
+                // Without deletions, repacking would only add objects.
+                if (repackRound is not null && problem is null)
+                    await RepackAsync(epoch, newest.Point, repackRound);
+                _problem = problem is null ? "" : $"old restore points cannot be deleted: {problem}";
+            }
+            catch (Exception e)
+            {
+                // A bug must show in the status too, and must not repeat this pass, which would reuse its object names.
+                if (!BackupContext.IsExpected(e) && !node.Stopping.IsCancellationRequested)
+                    node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "backup maintenance", e);
+                _problem = $"repository maintenance has failed: {e.Message}";
+            }
+        });
+    }
+
+    private async Task AdoptAsync(Repacker repacker, SavedTopic topic)
+    {
+        try
+        {
+            var (indexes, extents) = await repacker.RebaseAsync(topic);
+            (topic.Indexes, topic.Extents) = (indexes, node.Failpoints.RebasesRepacks ? extents : []);
+        }
+        catch (InvalidDataException)
+        {
+            ReportDamage(topic, _ => true);
+        }
+    }
+
+    /// <summary>Collects garbage, and reports missing objects. Returns why a deletion has failed; null if none has.</summary>
+    private async Task<string?> CollectAsync(BackupEpoch epoch, PointRetention retention, Func<RoundId, RoundId> adjustHorizon)
+    {
+        var (collector, newest) = (new GarbageCollector(epoch.Archive), retention.Newest);
+        var names = await epoch.Archive.ListPointsAsync(isLong: true);
+        // After this check, any successor starts from the newest restore point or a later one, so it inherits only retained objects.
+        await node.FetchImageAsync();
+        if (!epoch.IsCurrent() || !names.Contains(newest.Name) || names[^1].Round.Epoch > epoch.Number)
+            return null;
+        var retained = retention.Retain(names, await FindInUseAsync(epoch));
+        Invariant.Check(retained.Contains(newest.Name));
+        var dropped = names.Except(retained).ToList();
+        await collector.DeletePointsAsync(dropped);
+        if (collector.Problem is null)
+            epoch.OnListed(retained);
+        await collector.MarkAsync(node.Failpoints.MarksOlderPoints ? retained : [newest.Name], newest);
+        // A restore may have read a restore point just before its deletion. Its objects then stay until that restore ends.
+        var mustWait = (await FindInUseAsync(epoch))
+            .Except(retained.Select(name => name.TimeMs))
+            .Any(timeMs => timeMs < newest.Name.TimeMs);
+        await collector.SweepAsync(mustWait ? null : adjustHorizon(retention.FindHorizon(names)));
+        MissingCount = collector.MissingCount;
+        foreach (var topic in newest.Point.Topics)
+            ReportDamage(topic, (await collector.FindDamagedAsync(topic)).Contains);
+        return collector.Problem;
+    }
+
+    private async Task<List<long>> FindInUseAsync(BackupEpoch epoch)
+    {
+        var times = await _locks.ListAsync(epoch.Archive);
+        times.AddRange(RestoreOrigin.OfIncomplete(node.Image).Where(one => one.BackupId == epoch.Archive.Id).Select(one => one.TimeMs));
+        return restoringMs() is { } timeMs ? [.. times, timeMs] : times;
+    }
+
+    private async Task RepackAsync(BackupEpoch epoch, RestorePoint point, RoundId round)
+    {
+        foreach (var topic in point.Topics.TakeWhile(_ => IsActive()))
+        {
+            var repacker = new Repacker(epoch.Archive, topic, round, node.Runtime.Budgets.Backup, ThrottleAsync)
+            {
+                PackBytesMax = PackScheduler.PackBytesOf(node),
+            };
+            try
+            {
+                if (await repacker.RunAsync())
+                    _repacked.Enqueue((epoch, repacker));
+                ReportDamage(topic, repacker.Damaged.Contains);
+            }
+            catch (InvalidDataException)
+            {
+                ReportDamage(topic, _ => IsActive());
+            }
+        }
+
+        bool IsActive() => epoch.IsCurrent() && (epoch.Address, epoch.Archive.Id) == (node.Address, node.BackupId);
+
+        Task ThrottleAsync(long bytes) =>
+            IsActive() ? pacer.PayAsync(bytes, node.Stopping) : throw new IOException("repacking was interrupted");
+    }
+
+    private void ReportDamage(SavedTopic topic, Func<int, bool> isDamaged)
+    {
+        if (topic.Partitions.FindAll(saved => isDamaged(saved.Index)) is not [_, ..] partitions)
+            return;
+        partitions.ForEach(saved => _damaged[(topic.Id, saved.Index, saved.Generation)] = true);
+        node.Log.LogBackupDamaged(topic.Name, partitions.Count);
+        wake();
+    }
+}

@@ -1,0 +1,38 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Metadata.Controllers;
+
+namespace LogCluster.Backup.Rounds;
+
+/// <summary>
+/// Identifies this process as the writer of restore points. It registers in the cluster metadata before it writes, so a restore point from
+/// an unknown writer comes from a clone of the cluster, or from a future that a disk rollback has undone. Only the backup loop uses it.
+/// </summary>
+internal sealed class BackupWriter(BackupContext node)
+{
+    /// <summary>The number of recent writers to remember, in case a delayed restore point of theirs appears.</summary>
+    private const int WriterCountMax = 16;
+
+    public Uuid Id { get; } = node.NewId();
+
+    public string CopyId => node.Config.RemoteLogStorageCopyId ?? "";
+
+    /// <summary>Returns whether another copy of this cluster has written a restore point. The metadata must be newer than it.</summary>
+    public bool IsForeign(RestorePoint point) =>
+        point.Writer.Length > 0
+        && (!node.Config.BackupWriters.Contains(point.Writer, StringComparer.Ordinal) || (CopyId.Length > 0 && CopyId != point.CopyId));
+
+    /// <summary>Adds this process to the writers. The list operations are atomic, so competing coordinators lose no entry.</summary>
+    public async Task RegisterAsync(RestorePoint newest)
+    {
+        if (!node.Config.BackupWriters.Contains($"{Id}", StringComparer.Ordinal))
+            await ChangeAsync(ConfigOperation.Append, [$"{Id}"]);
+        if (
+            node.Config.BackupWriters.SkipLast(WriterCountMax).Except([$"{Id}", newest.Writer], StringComparer.Ordinal).ToList()
+            is [_, ..] old
+        )
+            await ChangeAsync(ConfigOperation.Subtract, old);
+    }
+
+    private Task ChangeAsync(ConfigOperation operation, List<string> writers) =>
+        node.ConfigureAsync([ConfigResource.AllBrokers], operation, (BackupKeys.WritersKey, string.Join(',', writers)));
+}

@@ -1,0 +1,46 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.Backup.Steps;
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Metadata.Controllers;
+
+namespace LogCluster.Backup.Rounds;
+
+/// <summary>Pauses transaction commits on all brokers under a lease. Only the backup loop uses an instance.</summary>
+internal sealed class CommitPause(BackupContext node, StepSender steps)
+{
+    private const int LeaseMsMin = 1_000;
+
+    /// <summary>Grows with the duration of the last pause, so a very large or slow cluster still gets restore points.</summary>
+    private int _leaseMs = LeaseMsMin;
+
+    /// <summary>
+    /// Runs an action while no transaction commits, and returns the topics that lack the marker of an earlier commit. Throws
+    /// <see cref="IOException"/> if a transaction has committed nevertheless, because a lease expired.
+    /// </summary>
+    public async Task<AwaitMarkersResponse[]> RunAsync(MetadataImage image, List<string> stuckTopics, Func<Task> capture)
+    {
+        var (topic, id, startMs) = (image.FindTopic(SystemTopic.Transactions.Name), node.NewId(), node.Time.MonotonicMs());
+        AwaitMarkersResponse[] unmarked;
+        ResumeCommitsResponse[] resumed;
+        try
+        {
+            unmarked = await steps.SendToLeadersAsync(topic, RpcCalls.PauseCommits, shards => new()
+                {
+                    LeaseId = id,
+                    DurationMs = _leaseMs,
+                    Shards = node.Failpoints.WaitsForMarkers ? shards : [],
+                    StuckTopics = stuckTopics,
+                });
+            await capture();
+        }
+        finally
+        {
+            resumed = await steps.SendToLeadersAsync(topic, RpcCalls.ResumeCommits, _ => new() { LeaseId = id });
+        }
+
+        _leaseMs = (int)Math.Clamp(4 * (node.Time.MonotonicMs() - startMs), LeaseMsMin, CommitGate.LeaseMsMax);
+        return Array.TrueForAll(resumed, broker => broker.WasPaused)
+            ? unmarked
+            : throw new IOException("the commit pause expired before all end offsets were captured");
+    }
+}

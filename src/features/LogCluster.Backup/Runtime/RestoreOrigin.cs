@@ -1,0 +1,32 @@
+using System.Globalization;
+using LogCluster.Metadata.Controllers;
+
+namespace LogCluster.Backup.Runtime;
+
+/// <summary>Identifies the saved topic from which a topic was restored. Unlike <c>restore.source</c>, it survives the release.</summary>
+/// <param name="HasGaps">The restore has skipped damaged objects.</param>
+internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId, bool HasGaps = false)
+{
+    /// <summary>Returns the origin of a topic; null if it was not restored.</summary>
+    public static RestoreOrigin? Of(string topic, MetadataImage image) =>
+        (image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(BackupKeys.OriginKey) ?? image.RestoreSourceOf(topic))?.Split('/')
+            is [var backup, var time, var saved, .. var flags]
+        && long.TryParse(time, CultureInfo.InvariantCulture, out var timeMs)
+        && Uuid.TryParse(saved, out var id)
+            ? new(backup, timeMs, id, flags.Length > 0)
+            : null;
+
+    /// <summary>Returns the origins of the topics whose restore is incomplete.</summary>
+    public static IEnumerable<RestoreOrigin> OfIncomplete(MetadataImage image) =>
+        image.Topics.Keys.Where(image.IsRestoring).Select(name => Of(name, image)).OfType<RestoreOrigin>();
+
+    /// <summary>Returns whether the cluster has a saved topic under this name, because it has survived or was restored.</summary>
+    public static bool IsPresent(string name, Uuid savedId, MetadataImage image) =>
+        image.FindTopic(name)?.Id == savedId || Of(name, image)?.TopicId == savedId;
+
+    /// <summary>Returns whether the cluster has a deleted item again. A surviving topic does not prove that its queue exists.</summary>
+    public static bool IsRecovered(RestorePoint.DeletedItem item, MetadataImage image) =>
+        IsPresent(item.Topic, item.TopicId, image) && (item.VirtualHost.Length == 0 || image.FindTopic(item.TopicId) is null);
+
+    public override string ToString() => $"{BackupId}/{TimeMs}/{TopicId}{(HasGaps ? "/gaps" : "")}";
+}
