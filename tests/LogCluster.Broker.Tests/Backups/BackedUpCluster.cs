@@ -1,3 +1,4 @@
+using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
@@ -77,10 +78,14 @@ internal static class BackedUpCluster
     public static async Task<long> BackUpAsync(this TestCluster cluster, params string[] again)
     {
         var status = (await cluster.OperateAsync(BackupAction.BackUpNow, new() { Topics = [.. again] })).Status!;
-        for (var askedMs = status.WallClockMs; status.CompleteMs < askedMs; status = await cluster.StatusAsync())
+        for (
+            var (askedAt, count) = (cluster.World.Now, status.RequestedCount);
+            status.ServedCount < count;
+            status = await cluster.StatusAsync()
+        )
         {
             Assert.True(
-                status.WallClockMs < askedMs + 120_000,
+                cluster.World.Now < askedAt + TimeSpan.FromMinutes(2),
                 status.Problem + string.Concat(status.Topics.Select(topic => topic.Problem))
             );
             await cluster.Delay(PollPause);
@@ -108,6 +113,26 @@ internal static class BackedUpCluster
         Assert.Empty(cluster.Failures);
         return report;
     }
+
+    /// <summary>Restarts the coordinator with other failpoints.</summary>
+    public static void RestartWith(this TestCluster cluster, BackupFailpoints failpoints)
+    {
+        cluster.Backup = failpoints;
+        cluster.Stop(1);
+        cluster.Start(1);
+    }
+
+    public static async Task ExpectRefusalAsync(this TestConnection connection, BackupRequest request, string words) =>
+        Assert.Contains(words, (await connection.TryAsync(BackupAction.Restore, request)).ErrorMessage, StringComparison.Ordinal);
+
+    public static void ExpectSentence(IEnumerable<string> sentences, params string[] parts) =>
+        Assert.Contains(sentences, sentence => parts.All(part => sentence.Contains(part, StringComparison.Ordinal)));
+
+    public static Task TrimAsync(this TestConnection connection, long offset) =>
+        connection.CallAsync(
+            new DeleteRecordsRequest { Topics = [new() { Name = TieredCluster.Name, Partitions = [new() { Offset = offset }] }] },
+            version: 2
+        );
 
     public static async Task ReleaseAsync(this TestCluster cluster) =>
         await cluster.OperateAsync(BackupAction.Release, new() { Topics = (await cluster.StatusAsync()).Unreleased });

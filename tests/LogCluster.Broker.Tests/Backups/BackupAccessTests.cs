@@ -1,8 +1,11 @@
+using LogCluster.Backup.Format;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
@@ -62,13 +65,49 @@ public sealed class BackupAccessTests
         using var target = source.Successor(1, Open);
         target.Run(1, async connection =>
         {
-            foreach (var key in new[] { "", "another key altogether" })
-                Assert.Equal(ErrorCode.InvalidRequest, (await connection.TryAsync(BackupAction.Restore, Everything(key))).ErrorCode);
+            await connection.ExpectRefusalAsync(Everything("another key altogether"), "another key");
             Assert.Null(target.Image.FindTopic("shop.orders"));
 
-            await target.RestoreAsync(Everything(Key));
+            Assert.Empty((await target.RestoreAsync(Everything(Key))).Differences);
             Assert.Equal((2, 2, 2), await CountAccessAsync(connection));
         });
+    }
+
+    [Theory]
+    [InlineData("", "", "unsigned")]
+    [InlineData("forger", "", "unsigned")]
+    [InlineData("forger", "the key of the forger", "modified")]
+    public void A_forged_restore_point_is_rejected_with_the_key_and_adds_no_user_without_it(string writer, string key, string refusal)
+    {
+        using var source = WithTenants();
+        using var target = source.Successor(1, [.. Open, ("logcluster.backup.url", "")]);
+        var forger = target.World.AddNode("forger");
+        target.World.RunUntil(forger.Run(ForgeAsync), TimeSpan.FromMinutes(1), "The forgery");
+        target.Run(1, async connection =>
+        {
+            await connection.ExpectRefusalAsync(Everything(Key), refusal);
+            var report = await target.RestoreAsync(Everything());
+            ExpectSentence(report.Notes, "unauthenticated");
+            ExpectSentence(report.Differences, "credentials of 2 users");
+            Assert.Empty(target.Image.Credentials.Users);
+
+            var trusting = Everything(Key);
+            (trusting.AllowsUnauthenticated, trusting.WithUsers) = (true, 1);
+            Assert.Empty((await target.RestoreAsync(trusting)).Differences);
+            Assert.Equal(2, target.Image.Credentials.Users.Count);
+        });
+
+        async Task ForgeAsync()
+        {
+            using var store = target.Bucket.Open(forger);
+            var repository = new BackupRepository(BucketAddress.Parse(Address, ""), store, forger.Time, CancellationToken.None);
+            var (archive, name) = (await repository.FindBackupsAsync()).Single();
+            var (_, point) = await archive.ReadAsync(name);
+            point.Writer = writer;
+            point.Metadata.Add(MetadataRecordCodec.Write(new UserScramCredentialRecord { Name = "admin", Mechanism = 1 }));
+            target.Bucket.Objects.Remove(target.KeysWith($"{name}").Single());
+            await archive.WriteAsync(name, point, key);
+        }
     }
 
     [Fact]

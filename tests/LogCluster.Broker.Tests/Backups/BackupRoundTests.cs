@@ -1,3 +1,4 @@
+using LogCluster.Backup.Format;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Metadata.Images;
@@ -152,7 +153,7 @@ public sealed class BackupRoundTests
             cluster.Bucket.Faults = (_, _) => BucketFault.None;
             await cluster.BackUpAsync();
 
-            await cluster.RestoreAsync(TopicNamed(Name, "after"));
+            ExpectSentence((await cluster.RestoreAsync(TopicNamed(Name, "after"))).Notes, "truncated", PointHistory.Show(beforeMs));
             await cluster.RestoreAsync(TopicNamed(Name, "before", beforeMs));
             Assert.Equal(await cluster.ReadAsync(), await connection.ReadCommittedAsync("after"));
             Assert.Equal(ValuesOf(0, 100), await connection.ReadCommittedAsync("before"));

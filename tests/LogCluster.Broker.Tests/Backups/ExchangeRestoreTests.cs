@@ -24,7 +24,9 @@ public sealed class ExchangeRestoreTests
     public void A_delivery_between_the_end_marks_of_the_target_and_the_exchange_is_repeated()
     {
         using var source = WithBackup(1);
-        Restart(source, new() { AfterEndMark = log => Task.Delay(log.Topic == Target ? Settling : TimeSpan.Zero, source.Machine(1).Time) });
+        source.RestartWith(
+            new() { AfterEndMark = log => Task.Delay(log.Topic == Target ? Settling : TimeSpan.Zero, source.Machine(1).Time) }
+        );
         source.Run(1, async connection =>
         {
             await source.BackUpAsync();
@@ -80,18 +82,11 @@ public sealed class ExchangeRestoreTests
         static Task ProduceAsync(TestConnection connection) => connection.ProduceAsync("source", Batches.Of("after"));
     }
 
-    private static void Restart(TestCluster cluster, BackupFailpoints failpoints)
-    {
-        cluster.Backup = failpoints;
-        cluster.Stop(1);
-        cluster.Start(1);
-    }
-
     /// <summary>Restores the backup into a new cluster, and returns the values that end up in the target topic.</summary>
     private static string[] Restore(TestCluster source, BackupFailpoints failpoints, Func<TestConnection, Task>? afterwards = null)
     {
         using var restored = source.Successor(1);
-        Restart(restored, failpoints);
+        restored.RestartWith(failpoints);
         string[] values = [];
         restored.Run(1, async connection =>
         {

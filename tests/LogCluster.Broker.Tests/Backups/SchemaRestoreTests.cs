@@ -27,7 +27,7 @@ public sealed class SchemaRestoreTests
                 }
             );
             await connection.ExpectAsync(subjects, "GET /subjects");
-            await connection.RegisterAsync(3, "new-value", RecordOf("c"));
+            await connection.RegisterAsync(10_003, "new-value", RecordOf("c"));
             await connection.RegisterAsync(2, "t-value", RecordOf("b"));
         });
     }

@@ -26,6 +26,13 @@ public sealed class BackupTests : IDisposable
         (await logctl.RunAsync("restore topic hurt --execute")).Failed(1, "never writes over");
         (await logctl.RunAsync("restore topic other")).Failed(1, "has no topic other");
 
+        var times = await logctl.ColumnsAsync("backup list", "time");
+        await logctl.LinesAsync("topics delete sound --execute");
+        await logctl.LinesAsync("topics create sound");
+        (await logctl.RunAsync($"restore all --at {times[^1]} --execute")).EndedWith(1);
+        await logctl.LinesAsync($"restore all --at {times[^1]} --except s* --execute");
+        Assert.Contains(times[0], await logctl.ColumnsAsync($"backup list {_directory.Path}", "time"), StringComparer.Ordinal);
+
         await logctl.LinesAsync("backup stop");
         (await logctl.RunAsync($"backup start {_directory.Path} --keep 1m")).Failed(1, "add --delete-older");
 

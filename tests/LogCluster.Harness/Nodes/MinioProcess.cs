@@ -86,7 +86,11 @@ public sealed class MinioProcess : IAsyncDisposable
     public Task<List<string>> ListUnfinishedAsync() => KeysOfAsync("?uploads=");
 
     /// <summary>Downloads objects over one connection, and discards them.</summary>
-    public Task DownloadAsync(params string[] keys) => Request($"/{{{string.Join(',', keys)}}}", "--output", "/dev/null").RunAsync();
+    public Task DownloadAsync(params string[] keys) => DownloadToAsync("/dev/null", keys, []);
+
+    /// <summary>Downloads objects with further curl options. In the output path, #1 stands for the key.</summary>
+    public Task DownloadToAsync(string output, string[] keys, string[] options) =>
+        Request($"/{{{string.Join(',', keys)}}}", ["--output", output, .. options]).RunAsync();
 
     private async Task<List<string>> KeysOfAsync(string query) =>
         [

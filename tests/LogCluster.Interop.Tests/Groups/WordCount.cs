@@ -32,7 +32,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
             IsolationLevel = IsolationLevel.ReadCommitted,
         }
     ).Build();
-    private int _written;
+    private readonly List<string> _words = [];
 
     private static string ClassPath => Path.Combine(KafkaTools.Libraries!, "*");
 
@@ -60,6 +60,25 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
         _consumer.Assign(new TopicPartitionOffset("counts", 0, Offset.Beginning));
         // Makes the cluster create the topic of the offsets.
         _consumer.Committed(Wait.DefaultTimeout);
+    }
+
+    /// <summary>Continues in a restored cluster. The counts are checked from the beginning, against the restored words.</summary>
+    public void Resume()
+    {
+        TopicPartition[] partitions = [new("words", 0), new("words", 1)];
+        var count = partitions.Sum(partition => _consumer.QueryWatermarkOffsets(partition, Wait.DefaultTimeout).High.Value);
+        Assert.True(count > WordKinds);
+        _consumer.Assign(partitions.Select(partition => new TopicPartitionOffset(partition, Offset.Beginning)));
+        while (_words.Count < count)
+            _words.Add(_consumer.Consume(Wait.DefaultTimeout).Message.Value);
+        _consumer.Assign(new TopicPartitionOffset("counts", 0, Offset.Beginning));
+    }
+
+    /// <summary>Writes words and checks their counts until a task ends.</summary>
+    public async Task RunDuringAsync(Task task)
+    {
+        await UntilAsync("the task", () => task.IsCompleted, writes: true);
+        await task;
     }
 
     /// <summary>An instance that ran before finds its state directory again.</summary>
@@ -99,7 +118,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     public async Task RunUntilAsync(string state)
     {
         await UntilAsync(state, () => AllAre(state), writes: true);
-        var goal = _written + WordKinds;
+        var goal = _words.Count + WordKinds;
         await UntilAsync("progress", () => _counts.Values.Sum() >= goal, writes: true);
     }
 
@@ -113,10 +132,10 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
     /// <summary>Checks the totals. Then one instance fails, which must stop all of them.</summary>
     public async Task CompleteAsync()
     {
-        await UntilAsync("all counts", () => _counts.Values.Sum() >= _written, writes: false);
+        await UntilAsync("all counts", () => _counts.Values.Sum() >= _words.Count, writes: false);
         await _producer.ProduceAsync("words", new() { Value = "poison" });
         await UntilAsync("the shutdown", () => AllAre("ERROR"), writes: false);
-        Assert.Equal(Enumerable.Range(0, _written).CountBy(WordOf, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal), _counts);
+        Assert.Equal(_words.CountBy(word => word, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal), _counts);
     }
 
     /// <summary>The members and their tasks, as Kafka's own program prints them.</summary>
@@ -155,7 +174,11 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
                     $"Waited for {goal}:\n{string.Join('\n', _instances.Select(one => $"{_states[one.Key]}\n{one.Value.Errors}"))}"
                 );
             if (writes)
-                await _producer.ProduceAsync("words", new() { Value = WordOf(_written++) });
+            {
+                _words.Add(WordOf(_words.Count));
+                await _producer.ProduceAsync("words", new() { Value = _words[^1] });
+            }
+
             for (var read = _consumer.Consume(0); read is not null; read = _consumer.Consume(0))
             {
                 var (word, count) = (read.Message.Key, int.Parse(read.Message.Value, CultureInfo.InvariantCulture));

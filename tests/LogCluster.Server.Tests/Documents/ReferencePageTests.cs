@@ -25,6 +25,11 @@ public sealed class ReferencePageTests
             [
                 "backup.age",
                 "backup.lag.limit",
+                "backup.missing.objects",
+                "restore.running",
+                "restore.completed.offsets",
+                "restore.remaining.offsets",
+                "restore.differences",
                 "amqp.connections",
                 "amqp.blocked.connections",
                 "amqp.published",

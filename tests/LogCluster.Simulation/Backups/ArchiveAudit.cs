@@ -15,11 +15,15 @@ internal static class ArchiveAudit
         var complete = new List<long>();
         foreach (var name in await archive.ListPointsAsync())
         {
-            var point = await archive.ReadAsync(name);
+            var (_, point) = await archive.ReadAsync(name);
             foreach (var topic in point.Topics)
             {
-                if ((await TopicVerification.RunAsync(archive, topic)).Damage is [var damage, ..])
+                var found = await TopicVerification.RunAsync(archive, topic);
+                if (found.Damage is [var damage, ..])
                     throw world.Fail($"in the point {name}, {damage}");
+                // Repacking must neither drop nor repeat a record.
+                if (topic.Name == BackupLedger.Events && found.RecordCount != topic.Partitions.Sum(saved => saved.CopiedOffset))
+                    throw world.Fail($"the point {name} has {found.RecordCount} events for {topic.Partitions[0].CopiedOffset} offsets");
             }
 
             if (point.CompleteMs == point.TimeMs && point.Positions.Count > 0)

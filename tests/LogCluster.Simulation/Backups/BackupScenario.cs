@@ -20,6 +20,9 @@ public static class BackupScenario
     {
         ["reads-progress-after-the-marks"] = new() { ReadsProgressFirst = false },
         ["does-not-wait-for-markers"] = new() { WaitsForMarkers = false },
+        ["does-not-pause-commits"] = new() { PausesCommits = false },
+        ["drops-uploads-during-a-repack"] = new() { RebasesRepacks = false },
+        ["deletes-repacked-packs-too-early"] = new() { MarksOlderPoints = false },
         ["leaves-transactions-open"] = new() { AbortsOpenTransactions = false },
     };
 

@@ -34,7 +34,11 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
         Expect(ledger.Before(BackupLedger.Copies, atMs), Enumerable.Range(0, position), "below the position of the group");
         Expect(Enumerable.Range(0, position), events.Select(NumberOf), "although the group has passed it");
         foreach (var id in PartitionsOf(BackupLedger.Copies))
-            Expect(Enumerable.Range(0, position), await ReadCommittedAsync(id), $"in {BackupLedger.Copies}-{id.Partition}");
+        {
+            var copies = await ReadCommittedAsync(id);
+            Expect(Enumerable.Range(0, position), copies, $"in {BackupLedger.Copies}-{id.Partition}");
+            Expect(copies, Enumerable.Range(0, position), "in the committed offset, although its copy is committed");
+        }
 
         await DrainAsync(BackupLedger.Dead);
         await DrainAsync(BackupLedger.Due);
@@ -69,6 +73,8 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
             throw World.Fail($"the restore has taken the point of {report.TimeMs} for {atMs}");
         if (report.Items.Find(item => item.State != RestoreState.Restored) is { } missing)
             throw World.Fail($"{missing.Name} is {missing.State}: {missing.Problem}");
+        if (report.Differences is [var difference, ..])
+            throw World.Fail(difference);
     }
 
     private async Task<int> FetchPositionAsync()

@@ -1,0 +1,206 @@
+using LogCluster.Backup.Format;
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
+using static LogCluster.Broker.Tests.Tiering.TieredCluster;
+
+namespace LogCluster.Broker.Tests.Backups;
+
+/// <summary>A restore reports success only if everything came back.</summary>
+public sealed class RestoreComparisonTests
+{
+    [Fact]
+    public void Another_topic_or_queue_of_the_same_name_is_a_conflict_but_a_restored_one_is_not()
+    {
+        using var source = WithRecords();
+        source.RunAmqp(1, channel => channel.DeclareAsync("jobs"));
+        source.Run(() => source.BackUpAsync());
+        using var target = source.Successor(1);
+        target.Run(1, async connection =>
+        {
+            var channel = await target.OpenAmqpAsync(1);
+            await channel.DeclareAsync("jobs");
+            await target.CreatePlainAsync();
+            await target.BackUpAsync();
+            var differences = (await target.RestoreAsync(Everything())).Differences;
+            ExpectSentence(differences, "Conflict: the topic t ");
+            ExpectSentence(differences, "Conflict: the queue jobs ");
+
+            await connection.DeleteTopicAsync(Name);
+            await channel.CallAsync("queue.delete", "jobs");
+            await target.Delay(TimeSpan.FromSeconds(5));
+            Assert.Empty((await target.RestoreAsync(Everything())).Differences);
+            await target.ReleaseAsync();
+            Assert.Empty((await target.RestoreAsync(Everything())).Differences);
+            Assert.Contains("restore.origin", target.Image.ConfigsOf(ConfigResource.Topic(Name)).Keys, StringComparer.Ordinal);
+            Assert.Equal(ValuesOf(0, 9), await target.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void The_own_backup_is_preferred_to_that_of_a_predecessor()
+    {
+        using var source = WithRecords();
+        using var target = source.Successor(1);
+        target.Run(1, async connection =>
+        {
+            await target.RestoreAsync(Everything());
+            await target.FillAsync(9, 12);
+            await target.BackUpAsync();
+            await connection.DeleteTopicAsync(Name);
+            await target.RestoreAsync(Everything());
+            Assert.Equal(ValuesOf(0, 12), await target.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void Saved_broker_defaults_become_overrides_in_a_cluster_that_is_in_use()
+    {
+        using var source = WithBackup(1, ("log.retention.hours", "-1"));
+        source.Run(1, async connection =>
+        {
+            await connection.CreateTopicAsync(Name);
+            await source.AlterAsync(ConfigResource.AllBrokers, ("message.max.bytes", "5000000"));
+            await source.BackUpAsync();
+        });
+        using var target = source.Successor(1);
+        target.Run(1, async connection =>
+        {
+            await connection.CreateTopicAsync("smoke-test");
+            await target.RestoreAsync(Everything());
+            var settings = target.Image.ConfigsOf(ConfigResource.Topic(Name));
+            Assert.Equal(("-1", "5000000"), (settings["retention.ms"], settings["max.message.bytes"]));
+            Assert.DoesNotContain("message.max.bytes", target.Image.ConfigsOf(ConfigResource.AllBrokers).Keys, StringComparer.Ordinal);
+        });
+    }
+
+    [Fact]
+    public void Deletions_name_the_last_good_restore_point_and_a_restored_exchange_routes_again()
+    {
+        using var cluster = WithRecords();
+        cluster.Run(1, async connection =>
+        {
+            var channel = await cluster.OpenAmqpAsync(1);
+            await channel.DeclareExchangeAsync("events", "fanout");
+            await channel.BindAsync(await channel.DeclareAsync("jobs"), "events");
+            var user = new AlterUserScramCredentialsRequest.ScramCredentialUpsertion
+            {
+                Name = "u",
+                Mechanism = 1,
+                Iterations = 4_096,
+                Salt = new byte[8],
+                SaltedPassword = new byte[32],
+            };
+            await connection.CallAsync(new AlterUserScramCredentialsRequest { Upsertions = [user] }, version: 0);
+            var (request, goodMs) = (Everything(), await cluster.BackUpAsync());
+            await connection.CallAsync(
+                new AlterUserScramCredentialsRequest { Deletions = [new() { Name = "u", Mechanism = 1 }] },
+                version: 0
+            );
+            await channel.CallAsync("exchange.delete", "events");
+            await connection.DeleteTopicAsync(Name);
+            await cluster.BackUpAsync();
+            var notes = (await cluster.RestoreAsync(request)).Notes;
+            Assert.All([": t.", "1 user", "events"], part => ExpectSentence(notes, part, $"--at {PointHistory.Show(goodMs)}"));
+
+            request.AtMs = goodMs;
+            Assert.Empty((await cluster.RestoreAsync(request)).Differences);
+            await channel.PublishAsync("events", "", "routed");
+            Assert.Equal(["routed"], await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Skipped_damage_is_named_and_a_repeated_restore_still_reports_it(bool isMissing)
+    {
+        using var cluster = WithRecords();
+        var pack = cluster.KeysWith(".pack")[1];
+        if (isMissing)
+            cluster.Bucket.Objects.Remove(pack);
+        else
+            cluster.Bucket.Objects[pack][^1] ^= 1;
+        cluster.Run(1, async connection =>
+        {
+            await connection.DeleteTopicAsync(Name);
+            await cluster.RestoreAsync(TopicNamed(Name), failing: Name);
+            ExpectSentence(
+                (await cluster.RestoreAsync(new() { Name = Name, SkipsDamage = true })).Differences,
+                "t-0 lacks offsets 3 to 5",
+                pack
+            );
+            Assert.Equal(ValuesOf(0, 3).Concat(ValuesOf(6, 9)), await cluster.ReadAsync(), StringComparer.Ordinal);
+            ExpectSentence((await cluster.RestoreAsync(TopicNamed(Name))).Differences, "offset gaps");
+        });
+    }
+
+    [Fact]
+    public void A_skipped_abort_marker_exposes_no_aborted_record()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            foreach (var value in new[] { "aborted", "committed" })
+            {
+                var producer = await connection.InitAsync("p");
+                await connection.CallAsync(TransactionRequests.Produce(12, producer, Name, Uuid.Zero, value), version: 12);
+                await cluster.BackUpAsync();
+                await connection.CallAsync(TransactionRequests.End(producer, value == "committed"), TransactionRequests.EndVersion);
+                await cluster.Delay(TimeSpan.FromSeconds(1));
+                await cluster.BackUpAsync();
+            }
+
+            cluster.Bucket.Objects.Remove(cluster.KeysWith(".pack")[1]);
+            await cluster.RestoreAsync(
+                new()
+                {
+                    Name = Name,
+                    NewName = "copy",
+                    SkipsDamage = true,
+                }
+            );
+            Assert.Equal(["committed"], await connection.ReadCommittedAsync("copy"));
+        });
+    }
+
+    [Fact]
+    public void A_restore_that_does_not_fit_is_rejected()
+    {
+        using var cluster = WithRecords();
+        cluster.Run(1, async connection =>
+        {
+            for (var batch = 0; batch < 10; batch++)
+            {
+                await connection.CreateTopicAsync($"large-{batch}");
+                await connection.ProduceAsync($"large-{batch}", Batches.Of(new string('x', 900_000)));
+            }
+
+            await cluster.BackUpAsync();
+        });
+        using var target = cluster.Successor(1);
+        var disk = target.Machine(1).Disk;
+        disk.Faults.CapacityBytes = 1L << 40;
+        disk.Faults.CapacityBytes -= disk.GetFreeBytes("/") - 8_000_000;
+        target.Run(1, connection => connection.ExpectRefusalAsync(Everything(), "needs about 9 MB"));
+    }
+
+    /// <summary>Returns a cluster whose backup has three packs of three records.</summary>
+    private static TestCluster WithRecords()
+    {
+        var cluster = WithBackup(1);
+        cluster.Run(async () =>
+        {
+            await cluster.BackUpAsync();
+            await cluster.CreatePlainAsync();
+            for (var from = 0; from < 9; from += 3, await cluster.BackUpAsync())
+                await cluster.FillAsync(from, from + 3);
+        });
+        return cluster;
+    }
+}
