@@ -1,17 +1,21 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Net;
+using Confluent.Kafka;
 
 namespace LogCluster.LoadGenerator.Tiering;
 
 /// <summary>
-/// Measures what a backup into MinIO costs a producer, the speed of a restore, and the objects of an idle cluster. It checks each
-/// restored byte. Prints Markdown.
+/// Measures what a backup into MinIO costs a producer, the restore throughput, the commit delay, and the objects of an idle cluster.
+/// It checks each restored byte. Prints Markdown.
 /// </summary>
 internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, long sizeBytes)
 {
     private const int Port = 24_992;
     private const int IdlePartitionCount = 10_000;
     private const int IdleRoundCount = 5;
+    private const int LatencyMs = 30;
+    private const int PointCount = 20;
     private const double DefaultGigabytes = 2;
 
     private double Megabytes => sizeBytes / 1e6;
@@ -39,6 +43,7 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
         Console.WriteLine("| | aim | measured |\n|---|---|---|");
         await suite.MeasureProducerAsync();
         await suite.MeasureRestoreAsync();
+        await MeasureCommitsAsync();
         await suite.MeasureIdleAsync();
         return 0;
     }
@@ -72,11 +77,23 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
     {
         await LogctlAsync($"topics delete {NumberedLog.Topic} --execute");
         string[] packs = [.. (await minio.ListAsync()).Where(key => key.EndsWith(".pack", StringComparison.Ordinal))];
-        var plain = await RateOfAsync(() => minio.DownloadAsync(packs));
+        var (direct, at) = (minio.BackupAddress.Split("http://")[1], $"--at @{DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()}");
+        using (var proxy = new LatencyProxy(IPEndPoint.Parse(direct), LatencyMs))
+        {
+            var distant = minio.BackupAddress.Replace(direct, $"{proxy.Address}", StringComparison.Ordinal);
+            await CompareAsync(
+                $"a restore with {LatencyMs} ms per request",
+                packs,
+                $"{at} --from {distant}",
+                "--connect-to",
+                $"::{proxy.Address}"
+            );
+            await LogctlAsync($"topics delete {NumberedLog.Topic} --execute");
+        }
+
         var cpuBefore = node.Figures.CpuSeconds;
-        var restored = await RateOfAsync(() => LogctlAsync($"restore topic {NumberedLog.Topic} --execute"));
+        await CompareAsync("a restore", packs, at);
         var cpuAfter = node.Figures.CpuSeconds;
-        Console.WriteLine($"| a restore, to a plain download | 0.7 | {restored / plain:F2}: {restored:F0} and {plain:F0} MB/s |");
         var copied = await RateOfAsync(() => LogctlAsync("backup now"));
         Console.WriteLine($"| the copy of one partition | | {copied:F0} MB/s |");
         Console.WriteLine(
@@ -88,6 +105,64 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
         Console.WriteLine(
             $"| {Megabytes:F0} MB read back | byte for byte | equal; the node had {node.Figures.PeakMegabytes:F0} MiB at its peak |"
         );
+    }
+
+    /// <summary>Compares a restore with a sequential download that discards its bytes, and a parallel download to disk.</summary>
+    private async Task CompareAsync(string title, string[] packs, string restoreOptions, params string[] curlOptions)
+    {
+        var directory = Directory.CreateTempSubdirectory("logcluster-download-");
+        var plain = await RateOfAsync(() => minio.DownloadToAsync("/dev/null", packs, curlOptions));
+        var stored = await RateOfAsync(async () =>
+        {
+            await minio.DownloadToAsync($"{directory.FullName}/#1", packs,
+                [.. curlOptions, "--create-dirs", "--parallel", "--parallel-max", "8"]
+            );
+            await new Tool("sync", [.. packs.Select(key => $"{directory.FullName}/{key}")]).RunAsync();
+        });
+        directory.Delete(recursive: true);
+        var restored = await RateOfAsync(() => LogctlAsync($"restore topic {NumberedLog.Topic} {restoreOptions} --execute"));
+        Console.WriteLine($"| {title}, to a plain download | 0.7 | {restored / plain:F2}: {restored:F0} and {plain:F0} MB/s |");
+        Console.WriteLine($"| the same, to 8 parallel downloads to disk | | {restored / stored:F2}: {restored:F0} and {stored:F0} MB/s |");
+    }
+
+    /// <summary>Commits continuously on three nodes. Each second's longest commit bounds the delay by its restore point.</summary>
+    private static async Task MeasureCommitsAsync()
+    {
+        var directory = Directory.CreateTempSubdirectory("logcluster-commits-");
+        await using (var cluster = await BrokerCluster.StartAsync())
+        {
+            await LogctlAsync(cluster.Bootstrap, "topics create commits --partitions 50");
+            await LogctlAsync(cluster.Bootstrap, "offsets commit readers --offset commits:0=0 --execute");
+            using var producer = new ProducerBuilder<Null, string>(
+                new ProducerConfig { BootstrapServers = cluster.Bootstrap, TransactionalId = "bench" }
+            ).Build();
+            producer.InitTransactions(TimeSpan.FromMinutes(1));
+            var alone = MeasureLongestCommits(producer);
+            await LogctlAsync(cluster.Bootstrap, $"backup start {directory.FullName} --lag 2s");
+            await LogctlAsync(cluster.Bootstrap, "backup now");
+            var beside = MeasureLongestCommits(producer);
+            Console.WriteLine($"| the longest commit per restore point | delayed by under 100 ms | {beside}; without a backup {alone} |");
+        }
+
+        directory.Delete(recursive: true);
+    }
+
+    private static string MeasureLongestCommits(IProducer<Null, string> producer)
+    {
+        const int WarmUpSeconds = 3;
+        var (longestMs, clock) = (new double[WarmUpSeconds + PointCount], Stopwatch.StartNew());
+        for (var second = 0; second < longestMs.Length; second = (int)clock.Elapsed.TotalSeconds)
+        {
+            producer.BeginTransaction();
+            producer.Produce("commits", new() { Value = "x" });
+            producer.Flush(TimeSpan.FromMinutes(1));
+            var startedAt = clock.Elapsed;
+            producer.CommitTransaction();
+            longestMs[second] = Math.Max(longestMs[second], (clock.Elapsed - startedAt).TotalMilliseconds);
+        }
+
+        var sorted = longestMs.Skip(WarmUpSeconds).Order().ToList();
+        return $"median {sorted[PointCount / 2]:F0} ms, maximum {sorted[^1]:F0} ms";
     }
 
     /// <summary>A listing has the first thousand keys, so this has a place of its own, which sorts first.</summary>
@@ -115,5 +190,8 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
         return Megabytes / clock.Elapsed.TotalSeconds;
     }
 
-    private Task LogctlAsync(string line) => new Tool(Executables.Logctl, ["-b", node.Bootstrap, .. line.Split(' ')]).RunAsync();
+    private Task LogctlAsync(string line) => LogctlAsync(node.Bootstrap, line);
+
+    private static Task LogctlAsync(string bootstrap, string line) =>
+        new Tool(Executables.Logctl, ["-b", bootstrap, .. line.Split(' ')]).RunAsync();
 }
