@@ -114,7 +114,9 @@ internal sealed class BackupSuite(LogClusterBroker node, MinioProcess minio, lon
         var plain = await RateOfAsync(() => minio.DownloadToAsync("/dev/null", packs, curlOptions));
         var stored = await RateOfAsync(async () =>
         {
-            await minio.DownloadToAsync($"{directory.FullName}/#1", packs,
+            await minio.DownloadToAsync(
+                $"{directory.FullName}/#1",
+                packs,
                 [.. curlOptions, "--create-dirs", "--parallel", "--parallel-max", "8"]
             );
             await new Tool("sync", [.. packs.Select(key => $"{directory.FullName}/{key}")]).RunAsync();

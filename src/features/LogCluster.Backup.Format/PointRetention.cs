@@ -5,9 +5,9 @@ namespace LogCluster.Backup.Format;
 /// in steady time, which excludes clock jumps and outages. Pure.
 /// </summary>
 /// <param name="Newest">The coordinator's latest restore point. It and all later ones are always retained.</param>
-/// <param name="NowMs">The current steady time.</param>
+/// <param name="SteadyMs">The current steady time.</param>
 /// <param name="DayMs">The length of a day, which tests shorten.</param>
-public sealed record PointRetention(StoredPoint Newest, long NowMs, long KeepMs, long DayMs = TimeSpan.MillisecondsPerDay)
+public sealed record PointRetention(StoredPoint Newest, long SteadyMs, long KeepMs, long DayMs = TimeSpan.MillisecondsPerDay)
 {
     private const int HourlyDays = 7;
 
@@ -34,7 +34,7 @@ public sealed record PointRetention(StoredPoint Newest, long NowMs, long KeepMs,
                 || pinned.Contains(name.TimeMs)
             )
                 return false;
-            var periodMs = NowMs - SteadyMsOf(name) > HourlyDays * DayMs ? DayMs : DayMs / TimeSpan.HoursPerDay;
+            var periodMs = SteadyMs - SteadyMsOf(name) > HourlyDays * DayMs ? DayMs : DayMs / TimeSpan.HoursPerDay;
             return SteadyMsOf(name) / periodMs == SteadyMsOf(names[index - 1]) / periodMs;
         }
     }
@@ -44,7 +44,7 @@ public sealed record PointRetention(StoredPoint Newest, long NowMs, long KeepMs,
 
     /// <summary>Returns the index of the last restore point that, like all before it, has at least this age; 0 without one.</summary>
     private int FindLastOlder(List<RestorePointName> names, long ageMs) =>
-        Math.Max(0, names.TakeWhile(name => NowMs - SteadyMsOf(name) >= ageMs && !Newest.Name.Round.IsBefore(name.Round)).Count() - 1);
+        Math.Max(0, names.TakeWhile(name => SteadyMs - SteadyMsOf(name) >= ageMs && !Newest.Name.Round.IsBefore(name.Round)).Count() - 1);
 
     private long SteadyMsOf(RestorePointName name) =>
         name.TimeMs - (Newest.Point.ClockSteps.FindLast(step => !name.Round.IsBefore(new(step.Epoch, step.Number)))?.SkewMs ?? 0);

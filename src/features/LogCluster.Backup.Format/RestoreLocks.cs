@@ -1,5 +1,3 @@
-using LogCluster.Core.Waiting;
-
 namespace LogCluster.Backup.Format;
 
 /// <summary>
@@ -32,9 +30,9 @@ public sealed class RestoreLocks(TimeProvider time)
     /// <summary>Returns the times of the locked restore points, and deletes expired locks.</summary>
     public async Task<List<long>> ListAsync(BackupArchive archive)
     {
-        var (names, nowMs) = (await archive.Repository.ListAsync(PrefixOf(archive)), time.MonotonicMs());
-        _firstSeenMs = names.ToDictionary(name => name, name => _firstSeenMs.GetValueOrDefault(name, nowMs), StringComparer.Ordinal);
-        var byExpiry = names.ToLookup(name => nowMs - _firstSeenMs[name] > LifetimeMs);
+        var (names, monotonicMs) = (await archive.Repository.ListAsync(PrefixOf(archive)), time.MonotonicMs());
+        _firstSeenMs = names.ToDictionary(name => name, name => _firstSeenMs.GetValueOrDefault(name, monotonicMs), StringComparer.Ordinal);
+        var byExpiry = names.ToLookup(name => monotonicMs - _firstSeenMs[name] > LifetimeMs);
         foreach (var name in byExpiry[true])
             await QuietlyAsync(archive.Repository.DeleteAsync(PrefixOf(archive) + name));
         return [.. byExpiry[false].Select(name => RoundId.NumberOf(name.Split('.')[0])).OfType<long>()];

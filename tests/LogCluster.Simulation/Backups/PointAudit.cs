@@ -58,9 +58,13 @@ internal sealed class PointAudit(ClusterWorkload workload, BackupLedger ledger) 
         var (objects, committed, open) = (World.Bucket.Objects, -1, (int?)null);
         if (topic.Indexes.Exists(index => !objects.ContainsKey(prefix + index.Name)))
             return null;
+        var reached = saved.StartOffset;
         var extents = topic.Indexes.SelectMany(index => Decode(objects[prefix + index.Name]).Topics[0].Extents).Concat(topic.Extents);
         foreach (var extent in extents.Where(one => (one.Partition, one.Generation) == (saved.Index, saved.Generation)))
         {
+            if (extent.FromOffset != reached)
+                throw World.Fail($"in the point of {topic.TimeMs}, an extent starts at {extent.FromOffset} instead of {reached}");
+            reached = extent.EndOffset;
             if (!objects.TryGetValue(prefix + extent.Pack, out var pack))
                 return null;
             foreach (var batch in new RecordBatchEnumerator(pack.AsSpan(extent.Position, extent.LengthBytes)))

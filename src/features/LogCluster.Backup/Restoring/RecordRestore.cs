@@ -19,7 +19,7 @@ internal sealed class RecordRestore(
 )
 {
     /// <summary>The extents that fit into a single-partition step of 0.10.0, and into its timeout.</summary>
-    private const int LegacyExtentsPerStep = 16;
+    private static int LegacyExtentsPerStep => Knob.Of(16);
 
     private const int ListedGapsMax = 1_000;
 

@@ -107,18 +107,18 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     /// <param name="isStalled">The round could not write to the repository. The pass then only frees space.</param>
     public void StartIfDue(BackupEpoch epoch, bool isStalled)
     {
-        var (nowMs, retentionMs, place) = (node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
+        var (monotonicMs, retentionMs, place) = (node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
         var intervalMs = Math.Min(retentionMs / PassesPerRetention, isStalled || _problem.Length > 0 ? RetryMs : IntervalMsMax);
-        var isDue = nowMs - _last.StartMs >= intervalMs || (retentionMs, place) != (_last.RetentionMs, _last.Place);
+        var isDue = monotonicMs - _last.StartMs >= intervalMs || (retentionMs, place) != (_last.RetentionMs, _last.Place);
         if (!isDue || !Running.IsCompleted || (!isStalled && !_repacked.IsEmpty) || epoch.Stored is not { } newest)
             return;
-        _last = (nowMs, retentionMs, place);
+        _last = (monotonicMs, retentionMs, place);
         _repacked.Clear();
         _removed.Clear();
         // A failed write may still take effect, and reference the last repack. Once it cannot, the packs of failed rounds are garbage too.
-        var settled = isStalled && nowMs - _stall?.SinceMs >= RetryMs ? _stall!.Value.Round : null;
+        var settled = isStalled && monotonicMs - _stall?.SinceMs >= RetryMs ? _stall!.Value.Round : null;
         if (isStalled && (_stall is null || settled is not null))
-            _stall = (epoch.NextRound(), nowMs);
+            _stall = (epoch.NextRound(), monotonicMs);
         var repackRound = isStalled || !epoch.IsFinalized ? null : _repackRound = epoch.NextRound();
         var limit = isStalled ? _repackRound : null;
         var retention = new PointRetention(newest, epoch.SteadyMs, retentionMs, node.Failpoints.DayMs);

@@ -37,9 +37,9 @@ internal static partial class BackupEvents
     [LoggerMessage(
         EventId = EventIds.BackupDamaged,
         Level = LogLevel.Warning,
-        Message = "Backup objects of {Topic} are missing or corrupt; uploading {Count} partitions again"
+        Message = "Backup objects of {Names} are missing or corrupt; uploading {Count} partitions again"
     )]
-    public static partial void LogBackupDamaged(this ILogger logger, string topic, int count);
+    public static partial void LogBackupDamaged(this ILogger logger, string names, int count);
 
     [LoggerMessage(EventId = EventIds.TopicRestored, Level = LogLevel.Information, Message = "Restored {Names} from {Bucket}")]
     public static partial void LogTopicRestored(this ILogger logger, string names, BackupRepository bucket);

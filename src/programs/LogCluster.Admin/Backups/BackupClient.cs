@@ -39,7 +39,7 @@ public sealed class BackupClient(Cluster cluster)
             {
                 var result = await SendAsync(call, request ?? new());
                 if (result.Response?.Status is { CoordinatorId.IsZero: true } && (request?.Include ?? request?.Exclude) is not null)
-                    throw new AdminException("The brokers have ignored --include and --exclude. Upgrade them, and repeat the command.");
+                    throw new AdminException("The brokers have ignored the topic patterns. Upgrade them, and repeat the command.");
                 if (result.IsSuccess)
                     return result.Response;
                 if (!result.Code.IsRetriable() || delay.IsOver)
