@@ -3,10 +3,8 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using Amazon;
 using Amazon.Runtime;
-using Amazon.RuntimeDependencies;
 using Amazon.S3;
 using Amazon.S3.Model;
-using Amazon.SecurityToken;
 using LogCluster.Core.Buffers;
 using LogCluster.Storage.Objects;
 
@@ -14,34 +12,44 @@ namespace LogCluster.S3;
 
 /// <summary>
 /// An object store backed by an S3 bucket. Large objects use multipart uploads, and the store verifies each part's MD5. If the address has
-/// no credentials, they come from the environment, the profile, a web identity or the instance role. Thread-safe.
+/// no credentials, they come from the <see cref="CredentialChain"/>. Thread-safe.
 /// </summary>
 public sealed class S3Store(S3Address location) : IObjectStore
 {
     /// <summary>The part size of multipart uploads. S3 requires at least 5 MiB.</summary>
     private const int PartBytes = 8 << 20;
 
+    /// <summary>The number of attempts with a first-byte timeout. The last attempt has none, so that a slow store still works.</summary>
+    private const int TimedAttempts = 2;
+
+    /// <summary>How long a response may be silent before the request is retried. S3 normally responds within 200 ms.</summary>
+    private static readonly TimeSpan FirstByteTimeout = TimeSpan.FromSeconds(5);
+
     private readonly Lock _lock = new();
+    private readonly Lazy<CredentialChain> _credentials = new(() => new(location));
     private AmazonS3Client? _client;
 
     public Task PutAsync(string key, long lengthBytes, Func<Memory<byte>, ValueTask> content, CancellationToken cancellation) =>
-        CallAsync(async client =>
-        {
-            using var buffer = new PooledBuffer((int)Math.Min(lengthBytes, PartBytes));
-            if (lengthBytes > PartBytes)
-                return await PutInPartsAsync(client, key, lengthBytes, content, buffer, cancellation);
-            await content(buffer.Memory);
-            var request = new PutObjectRequest
+        CallAsync(
+            async client =>
             {
-                BucketName = location.Bucket,
-                Key = key,
-                InputStream = StreamOf(buffer.Memory),
-                MD5Digest = DigestOf(buffer.Span),
-                UseChunkEncoding = false,
-                DisablePayloadSigning = IsEncrypted,
-            };
-            return (AmazonWebServiceResponse)await client.PutObjectAsync(request, cancellation);
-        });
+                using var buffer = new PooledBuffer((int)Math.Min(lengthBytes, PartBytes));
+                if (lengthBytes > PartBytes)
+                    return await PutInPartsAsync(client, key, lengthBytes, content, buffer, cancellation);
+                await content(buffer.Memory);
+                var request = new PutObjectRequest
+                {
+                    BucketName = location.Bucket,
+                    Key = key,
+                    InputStream = StreamOf(buffer.Memory),
+                    MD5Digest = DigestOf(buffer.Span),
+                    UseChunkEncoding = false,
+                    DisablePayloadSigning = IsEncrypted,
+                };
+                return (AmazonWebServiceResponse)await client.PutObjectAsync(request, cancellation);
+            },
+            cancellation
+        );
 
     /// <summary>Performs a multipart upload. After a failure or a crash, the parts remain until <see cref="AbortPutsAsync"/>.</summary>
     private async Task<AmazonWebServiceResponse> PutInPartsAsync(
@@ -59,6 +67,7 @@ public sealed class S3Store(S3Address location) : IObjectStore
         {
             var part = buffer.Memory[..(int)Math.Min(PartBytes, lengthBytes - position)];
             await content(part);
+            await _credentials.Value.RefreshAsync(cancellation);
             var request = new UploadPartRequest
             {
                 BucketName = location.Bucket,
@@ -84,72 +93,94 @@ public sealed class S3Store(S3Address location) : IObjectStore
     }
 
     public Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation) =>
-        CallAsync(async client =>
-        {
-            var request = new GetObjectRequest
+        RetrySilentAsync(
+            async (client, onProgress, attempt) =>
             {
-                BucketName = location.Bucket,
-                Key = key,
-                ByteRange = new(position, position + destination.Length - 1),
-            };
-            try
-            {
-                using var response = await client.GetObjectAsync(request, cancellation);
-                if (position > 0 && response.HttpStatusCode != HttpStatusCode.PartialContent)
-                    throw new IOException($"{location} has ignored the range of a request");
+                var request = new GetObjectRequest
+                {
+                    BucketName = location.Bucket,
+                    Key = key,
+                    ByteRange = new(position, position + destination.Length - 1),
+                };
+                try
+                {
+                    using var response = await client.GetObjectAsync(request, attempt);
+                    if (position > 0 && response.HttpStatusCode != HttpStatusCode.PartialContent)
+                        throw new IOException($"{location} has ignored the range of a request");
 
-                // A connection that ends early must not look like a short object.
-                var count = (int)Math.Min(response.ContentLength, destination.Length);
-                await response.ResponseStream.ReadExactlyAsync(destination[..count], cancellation);
-                return count;
-            }
-            catch (AmazonS3Exception e) when (e.StatusCode == HttpStatusCode.RequestedRangeNotSatisfiable)
-            {
-                return 0;
-            }
-        });
+                    // A connection that ends early must not look like a short object.
+                    var count = (int)Math.Min(response.ContentLength, destination.Length);
+                    for (var received = 0; received < count; )
+                    {
+                        onProgress();
+                        received += await response.ResponseStream.ReadAtLeastAsync(
+                            destination[received..count],
+                            1,
+                            cancellationToken: attempt
+                        );
+                    }
+
+                    return count;
+                }
+                catch (AmazonS3Exception e) when (e.StatusCode == HttpStatusCode.RequestedRangeNotSatisfiable)
+                {
+                    return 0;
+                }
+            },
+            cancellation
+        );
 
     public Task<List<string>> ListAsync(string prefix, CancellationToken cancellation) =>
-        CallAsync(async client =>
-        {
-            var names = new List<string>();
-            var request = new ListObjectsV2Request
+        RetrySilentAsync(
+            async (client, onProgress, attempt) =>
             {
-                BucketName = location.Bucket,
-                Prefix = prefix,
-                Delimiter = "/",
-            };
-            do
-            {
-                var page = await client.ListObjectsV2Async(request, cancellation);
-                var keys = (page.S3Objects ?? []).Select(found => found.Key).Concat(page.CommonPrefixes ?? []);
-                names.AddRange(keys.Select(key => key[prefix.Length..]));
-                request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
-            } while (request.ContinuationToken is not null);
-            return names;
-        });
+                var names = new List<string>();
+                var request = new ListObjectsV2Request
+                {
+                    BucketName = location.Bucket,
+                    Prefix = prefix,
+                    Delimiter = "/",
+                };
+                do
+                {
+                    var page = await client.ListObjectsV2Async(request, attempt);
+                    onProgress();
+                    var keys = (page.S3Objects ?? []).Select(found => found.Key).Concat(page.CommonPrefixes ?? []);
+                    names.AddRange(keys.Select(key => key[prefix.Length..]));
+                    request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
+                } while (request.ContinuationToken is not null);
+                return names;
+            },
+            cancellation
+        );
 
     public Task DeleteAsync(string key, CancellationToken cancellation) =>
-        CallAsync(async client =>
-        {
-            try
+        RetrySilentAsync(
+            async (client, _, attempt) =>
             {
-                return await client.DeleteObjectAsync(location.Bucket, key, cancellation);
-            }
-            catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
-            {
-                return null;
-            }
-        });
+                try
+                {
+                    return await client.DeleteObjectAsync(location.Bucket, key, attempt);
+                }
+                catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+                {
+                    return null;
+                }
+            },
+            cancellation
+        );
 
     public Task AbortPutsAsync(string key, CancellationToken cancellation) =>
-        CallAsync(async client =>
-        {
-            var listed = await client.ListMultipartUploadsAsync(location.Bucket, key, cancellation);
-            foreach (var upload in listed.MultipartUploads?.Where(upload => upload.Key == key) ?? [])
-                await client.AbortMultipartUploadAsync(location.Bucket, key, upload.UploadId, cancellation);
-            return listed;
-        });
+        RetrySilentAsync(
+            async (client, _, attempt) =>
+            {
+                var listed = await client.ListMultipartUploadsAsync(location.Bucket, key, attempt);
+                foreach (var upload in listed.MultipartUploads?.Where(upload => upload.Key == key) ?? [])
+                    await client.AbortMultipartUploadAsync(location.Bucket, key, upload.UploadId, attempt);
+                return listed;
+            },
+            cancellation
+        );
 
     /// <summary>
     /// Whether the endpoint uses TLS. TLS and the MD5 digest then protect the payload, so payload signing is skipped to save time.
@@ -165,12 +196,39 @@ public sealed class S3Store(S3Address location) : IObjectStore
     private static string DigestOf(ReadOnlySpan<byte> bytes) => Convert.ToBase64String(MD5.HashData(bytes));
 #pragma warning restore CA5351
 
-    private async Task<T> CallAsync<T>(Func<AmazonS3Client, Task<T>> call)
+    /// <summary>Runs an idempotent request, and retries it on another connection if the response does not start or stalls.</summary>
+    /// <param name="call">Receives the client, a callback that restarts the timeout, and the token of the attempt.</param>
+    private Task<T> RetrySilentAsync<T>(Func<AmazonS3Client, Action, CancellationToken, Task<T>> call, CancellationToken cancellation) =>
+        CallAsync(
+            async client =>
+            {
+                for (var count = 0; count < TimedAttempts; count++)
+                {
+                    using var attempt = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                    attempt.CancelAfter(FirstByteTimeout);
+                    try
+                    {
+                        return await call(client, () => attempt.CancelAfter(FirstByteTimeout), attempt.Token);
+                    }
+                    catch (Exception) when (attempt.IsCancellationRequested)
+                    {
+                        cancellation.ThrowIfCancellationRequested();
+                    }
+                }
+
+                return await call(client, () => { }, cancellation);
+            },
+            cancellation
+        );
+
+    private async Task<T> CallAsync<T>(Func<AmazonS3Client, Task<T>> call, CancellationToken cancellation)
     {
         try
         {
-            // The search for credentials and for the region blocks its thread.
-            return await call(Volatile.Read(ref _client) ?? await Task.Run(Connect));
+            await _credentials.Value.RefreshAsync(cancellation);
+
+            // The region lookup blocks its thread.
+            return await call(Volatile.Read(ref _client) ?? await Task.Run(Connect, cancellation).WaitAsync(cancellation));
         }
         catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
         {
@@ -195,12 +253,6 @@ public sealed class S3Store(S3Address location) : IObjectStore
             if (_client is not null)
                 return _client;
 
-            // The SDK looks for this client by reflection when it has a web identity, which a native program cannot do.
-            GlobalRuntimeDependencyRegistry.Instance.RegisterSecurityTokenServiceClient(context => new AmazonSecurityTokenServiceClient(
-                new AnonymousAWSCredentials(),
-                context.SecurityTokenServiceClientContextData.Region ?? RegionEndpoint.USEast1
-            ));
-
             // The SDK's own checksums break several other stores.
             var config = new AmazonS3Config
             {
@@ -213,12 +265,7 @@ public sealed class S3Store(S3Address location) : IObjectStore
                 (config.ServiceURL, config.AuthenticationRegion) = (endpoint.AbsoluteUri, location.Region ?? "us-east-1");
             else if (location.Region is { } region)
                 config.RegionEndpoint = RegionEndpoint.GetBySystemName(region);
-            return _client = location switch
-            {
-                { AccessKeyId: { } id, SecretAccessKey: { } secret, SessionToken: { } token } => new(id, secret, token, config),
-                { AccessKeyId: { } id, SecretAccessKey: { } secret } => new(id, secret, config),
-                _ => new(config),
-            };
+            return _client = new(_credentials.Value, config);
         }
     }
 
