@@ -4,66 +4,92 @@ namespace LogCluster.Storage.Objects;
 
 /// <summary>
 /// A directory that stands in for a bucket: each key is the path of a file. All nodes must see the same directory. It must exist, because
-/// a volume that is not mounted would otherwise look like an empty bucket. Thread-safe.
+/// a volume that is not mounted would otherwise look like an empty bucket. Cancellation ends a call even if the file system
+/// hangs. Thread-safe.
 /// </summary>
 public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
 {
     private const string UnfinishedSuffix = ".part";
 
+    private readonly BlockingCalls _calls = new(root, usesThreads: disk is PosixDisk);
+
     private static int StepBytes => Knob.Of(1 << 20);
 
     public async Task PutAsync(string key, long lengthBytes, Func<Memory<byte>, ValueTask> content, CancellationToken cancellation)
     {
-        var path = PathOf(key);
+        using var call = _calls.Begin(key, cancellation);
+        var buffer = call.Own(new PooledBuffer(StepBytes));
+        var path = await call.RunAsync(() => PathOf(key));
         var directory = Path.GetDirectoryName(path)!;
-        disk.CreateDirectoryDurably(directory);
-        using (var file = disk.Recreate(path + UnfinishedSuffix))
+        var file = await call.RunAsync(() =>
         {
-            using var buffer = new PooledBuffer(StepBytes);
-            var checksum = 0u;
-            for (var position = 0L; position < lengthBytes; position += buffer.Length)
-            {
-                await Task.Yield();
-                cancellation.ThrowIfCancellationRequested();
-                var step = buffer.Memory[..(int)Math.Min(buffer.Length, lengthBytes - position)];
-                await content(step);
-                file.Write(position, step.Span);
-                checksum = Crc32C.Append(checksum, step.Span);
-            }
-
-            file.Flush();
-            file.CheckContent(path, lengthBytes, checksum);
+            disk.CreateDirectoryDurably(directory);
+            return call.Own(disk.Recreate(path + UnfinishedSuffix));
+        });
+        var checksum = 0u;
+        for (var position = 0L; position < lengthBytes; position += buffer.Length)
+        {
+            var step = buffer.Memory[..(int)Math.Min(buffer.Length, lengthBytes - position)];
+            await content(step);
+            await call.RunAsync(() => file.Write(position, step.Span));
+            checksum = Crc32C.Append(checksum, step.Span);
         }
 
-        disk.Rename(path + UnfinishedSuffix, path);
-        disk.FlushDirectory(directory);
+        await call.RunAsync(() =>
+        {
+            file.Flush();
+            file.CheckContent(path, lengthBytes, checksum);
+            call.ReleaseOwned();
+            disk.Rename(path + UnfinishedSuffix, path);
+            disk.FlushDirectory(directory);
+        });
     }
 
     public async Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation)
     {
-        await Task.Yield();
-        var path = PathOf(key);
-        if (!disk.FileExists(path))
-            throw new FileNotFoundException($"{path} does not exist");
-        using var file = disk.Open(path, DiskOpen.ReadOnly);
-        return file.Read(position, destination.Span);
+        using var call = _calls.Begin(key, cancellation);
+        var file = await call.RunAsync(() =>
+        {
+            var path = PathOf(key);
+            return disk.FileExists(path)
+                ? call.Own(disk.Open(path, DiskOpen.ReadOnly))
+                : throw new FileNotFoundException($"{path} does not exist");
+        });
+
+        // An abandoned read may complete later, so it must not write to the caller's memory.
+        var buffer = call.Own(new PooledBuffer(Math.Min(destination.Length, StepBytes)));
+        for (var total = 0; ; )
+        {
+            var step = buffer.Memory[..Math.Min(buffer.Length, destination.Length - total)];
+            var count = await call.RunAsync(() => file.Read(position + total, step.Span));
+            step[..count].CopyTo(destination[total..]);
+            total += count;
+            if (count < step.Length || total == destination.Length)
+                return total;
+        }
     }
 
     public async Task<List<string>> ListAsync(string prefix, CancellationToken cancellation)
     {
-        await Task.Yield();
-        var directory = Path.GetDirectoryName(PathOf(prefix + "any"))!;
-        return disk.DirectoryExists(directory)
-            ? [.. disk.ListFiles(directory), .. disk.ListDirectories(directory).Select(name => name + '/')]
-            : [];
+        using var call = _calls.Begin(prefix, cancellation);
+        return await call.RunAsync<List<string>>(() =>
+        {
+            var directory = Path.GetDirectoryName(PathOf(prefix + "any"))!;
+            return disk.DirectoryExists(directory)
+                ? [.. disk.ListFiles(directory), .. disk.ListDirectories(directory).Select(name => name + '/')]
+                : [];
+        });
     }
 
     public async Task DeleteAsync(string key, CancellationToken cancellation)
     {
-        await Task.Yield();
-        var path = PathOf(key);
-        if (disk.FileExists(path))
-            disk.DeleteFile(path);
+        using var call = _calls.Begin(key, cancellation);
+        await call.RunAsync(() =>
+        {
+            var path = PathOf(key);
+            if (disk.FileExists(path))
+                disk.DeleteFile(path);
+        });
     }
 
     public Task AbortPutsAsync(string key, CancellationToken cancellation) => DeleteAsync(key + UnfinishedSuffix, cancellation);
