@@ -56,12 +56,12 @@ groups:
           command: "logctl cluster logdirs --topics"
 
       - alert: LogClusterBucketFailing
-        expr: logcluster_remote_failing_partitions > 0
+        expr: logcluster_remote_failing_partitions > 0 or logcluster_remote_store_failing > 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.instance }} are in trouble with the bucket"
+          summary: "Tiered storage fails on {{ $labels.instance }}"
           description: "The bucket is slow, full, forbidden or gone. Old records may be unreadable, and new ones stay on disk. The command names the cause."
           command: "logctl health"
 
@@ -69,7 +69,7 @@ groups:
       - alert: LogClusterBucketFailingFillsDisk
         expr: >-
           logcluster_directory_free_bytes / (-deriv(logcluster_directory_free_bytes[15m]) > 0) < 86400
-          and on (job) logcluster_remote_failing_partitions > 0
+          and on (job) (logcluster_remote_failing_partitions > 0 or logcluster_remote_store_failing > 0)
         for: 10m
         labels:
           severity: critical

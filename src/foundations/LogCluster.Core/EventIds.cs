@@ -101,6 +101,8 @@ public static class EventIds
     public const int BucketUnsupported = 3041;
     public const int SegmentCopied = 3042;
     public const int TieringFailed = 3043;
+    public const int StoreUnverified = 3044;
+    public const int StoreAdopted = 3045;
     public const int BackupPointWritten = 3060;
     public const int BackupFailed = 3061;
     public const int BackupHoldEnded = 3062;

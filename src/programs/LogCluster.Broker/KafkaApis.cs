@@ -66,7 +66,7 @@ internal sealed class KafkaApis(
             .. OfTransactions(),
             new MetadataHandler(services.Topics, _metadata, _advertised, config, clusterId),
             new DescribeTopicPartitionsHandler(_metadata, config),
-            new DescribeLogDirsHandler(replicas.Partitions, config.FollowerFetchLastTieredOffsetEnable),
+            new DescribeLogDirsHandler(replicas.Partitions, config.FollowerFetchLastTieredOffsetEnable, replicas.DescribeStoreProblem),
             new AlterReplicaLogDirsHandler(services.Partitions, replicas.Partitions, replicas.Replication.Moves),
             new DescribeClientQuotasHandler(_metadata),
         ];
@@ -130,7 +130,7 @@ internal sealed class KafkaApis(
             new ProduceHandler(services.Produce, _advertised),
             new FetchHandler(services.Fetch, sessions, _advertised, runtime.Time),
             new DeleteRecordsHandler(services.Deletion),
-            new ListOffsetsHandler(services.Partitions, replicas.Live, runtime.Time),
+            new ListOffsetsHandler(services.Partitions, services.Quotas, replicas.Live, runtime.Time),
             new OffsetForLeaderEpochHandler(services.Partitions),
         ];
     }

@@ -98,6 +98,16 @@ internal sealed partial class NodeReplicas : IDisposable
     /// <summary>Null on a node without a bucket.</summary>
     public NodeTiering? Tiering { get; }
 
+    /// <summary>Returns the broker-wide problem of tiered storage, as a clause, or null.</summary>
+    public string? DescribeStoreProblem() =>
+        Tiering is null
+            ? NodeTiering.DescribeMissingStore(
+                Replication.Image,
+                Partitions.All.Select(replica => replica.TopicPartition.Topic),
+                Live.Current
+            )
+            : Tiering.Problem;
+
     /// <summary>Brings partitions and groups to the state of the image. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)

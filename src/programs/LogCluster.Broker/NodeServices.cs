@@ -71,7 +71,7 @@ internal sealed class NodeServices
             producer.Open(ProduceOver, new(context));
 
         Gate = new(runtime.Time, config.BrokerHeartbeatInterval * 2);
-        replicas.Tiering?.Open(ProduceOver, Topics, Gate, settings.MakesItsOwnCluster);
+        replicas.Tiering?.Open(ProduceOver, Topics, Gate, metadata, Controller, settings.MakesItsOwnCluster);
         replicas.Replication.UseGate(Gate);
         Listeners = new(runtime, Gate, Quotas);
         replicas.Schemas.Open(

@@ -22,6 +22,11 @@ internal static class RpcHandlers
         table.Add(RpcCalls.DescribeExchange, new DescribeExchangeHandler(services.Partitions, replicas.Exchanges.Led).HandleAsync);
         table.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, replicas.Queues.Parts.Load));
         table.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, replicas.Queues.Parts.Verify));
+        table.Add(RpcCalls.UploadEarly, request =>
+        {
+            replicas.Tiering?.UploadEarly(request);
+            return new();
+        });
         replicas.Amqp.Register(table);
         replicas.Schemas.Register(table);
         replicas.Backup.Register(table);

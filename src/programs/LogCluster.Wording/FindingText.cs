@@ -77,6 +77,7 @@ public static class FindingText
             Finding.RestoreUnreleased f => $"nothing expires in the restored {Excerpt.OfNames([.. f.Topics])} until you agree: "
                 + "logctl restore release",
             Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",
+            Finding.StoreFailing f => $"tiered storage fails on broker {f.Broker}: {f.Problem}",
             Finding.DiskAwaitsBucket f => $"{f.Disk.Path} of broker {f.Disk.Broker} has {Units.Size(f.UncopiedBytes)} that the bucket lacks"
                 + (
                     f.SecondsLeft is { } seconds
@@ -141,6 +142,9 @@ public static class FindingText
             Finding.Tiered f => $"the tiered storage {f.Reason}, which LogCluster cannot read",
             Finding.PlugInMissing => "Kafka would not see the records in the bucket. Before you go back, give each broker Aiven's plug-in, "
                 + "with rsm.config keys for the same bucket and prefix",
+            Finding.CustomObjectKeys f => $"Aiven's plugin cannot read the remote segments of {Excerpt.OfNames([.. f.Topics])}, "
+                + "because a copy id or a topic name over 232 characters changes their object keys. "
+                + "Before a rollback to Kafka, copy these records to a topic without tiered storage",
             Finding.RollPauses f => "while a node restarts, "
                 + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics take no writes: {Excerpt.OfNames([.. f.Topics])}")
                 + (f.Voters < 3 ? "; the controllers have no majority meanwhile" : ""),

@@ -78,6 +78,8 @@ public sealed class KeyEffectTests
                 "logcluster.remote.log.storage.copy.id",
             ]
         ),
+        ("LogCluster.Broker.Tests/Tiering/StoreIdentityTests.cs", ["logcluster.remote.log.storage.id"]),
+        ("LogCluster.Broker.Tests/Tiering/RemoteDeletionTests.cs", ["remote.log.manager.expiration.thread.pool.size"]),
         (
             "LogCluster.Broker.Tests/Authorization/AuthorizerTests.cs",
             ["authorizer.class.name", "super.users", "allow.everyone.if.no.acl.found"]

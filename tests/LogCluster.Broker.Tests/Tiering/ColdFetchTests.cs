@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Support.Requests;
@@ -32,6 +33,71 @@ public sealed class ColdFetchTests
             await connection.CallAsync(fetch, version: 12);
         });
         Assert.Equal(8, cluster.Bucket.RunningCountMax);
+    }
+
+    [Fact]
+    public void The_hung_downloads_of_one_topic_delay_no_other_topic_even_in_the_same_fetch()
+    {
+        using var cluster = Create(1, ("remote.log.reader.threads", "2"));
+        cluster.FillAndOffload(1);
+        cluster.Run(1, async connection =>
+        {
+            await connection.CallAsync(
+                CreateTopic("hung", PartitionCount, ("remote.storage.enable", "true"), ("local.retention.bytes", "0")),
+                CreateTopicsVersion
+            );
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+            (int Index, long Offset)[] starts = [.. Enumerable.Range(0, PartitionCount).Select(index => (index, 0L))];
+            foreach (var (index, _) in starts)
+                await connection.ProduceAsync("hung", Batches.Of("one"), partition: index);
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+
+            cluster.Bucket.Faults = (key, _) => key.Contains("/hung-", StringComparison.Ordinal) ? BucketFault.Hangs : BucketFault.None;
+            var fetch = new FetchRequest
+            {
+                MinBytes = 1,
+                Topics = [Topic(12, "hung", Uuid.Zero, starts), Topic(12, Name, Uuid.Zero, (0, 0))],
+            };
+            var response = await connection.CallAsync(fetch, version: 12);
+            Assert.Equal(ValuesOf(0, 4), Batches.ValuesOf(response.Responses[1].Partitions[0].Records));
+        });
+    }
+
+    [Fact]
+    public void A_sequential_reader_gets_a_larger_window_and_fewer_requests()
+    {
+        using var cluster = Create(1);
+        string[] values = [.. Enumerable.Range(0, 48).Select(number => $"{number}".PadRight(530_000))];
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreateTieredAsync(("internal.segment.bytes", "14000000"), ("local.retention.bytes", null));
+            foreach (var value in values)
+                await connection.ProduceAsync(Name, Batches.Of(value));
+            await cluster.AlterAsync(ConfigResource.Topic(Name), ("local.retention.bytes", "0"));
+            await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == values.Length, seconds: 120);
+            var readCount = cluster.Bucket.ReadCount;
+            cluster.Bucket.Faults = (_, _) => BucketFault.IsSlow;
+            Assert.Equal(values, await cluster.ReadAsync());
+            Assert.InRange(cluster.Bucket.ReadCount - readCount, 1, values.Length * 2 / 3);
+            Assert.InRange(cluster.Bucket.RunningCountMax, 6, 10);
+        });
+    }
+
+    [Fact]
+    public void Timestamp_lookups_count_against_the_fetch_quota_across_connections()
+    {
+        using var cluster = Create(1);
+        cluster.FillAndOffload(1);
+        cluster.Run(1, async connection =>
+        {
+            var quota = new AlterClientQuotasRequest { Entries = [new() { Ops = [new() { Key = "consumer_byte_rate", Value = 100 }] }] };
+            quota.Entries[0].Entity.Add(new() { EntityType = "client-id", EntityName = null });
+            await connection.CallAsync(quota, version: 1);
+            var started = cluster.World.Now;
+            foreach (var offset in (int[])[0, 4, 8])
+                Assert.Equal((ErrorCode.None, offset), await cluster.ListAsync(Batches.FirstTimestampMs + offset));
+            Assert.InRange((cluster.World.Now - started).TotalSeconds, 10, 60);
+        });
     }
 
     [Fact]

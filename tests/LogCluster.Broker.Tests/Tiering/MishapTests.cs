@@ -91,7 +91,7 @@ public sealed class MishapTests
     public void No_segment_leaves_the_disk_for_a_store_that_returns_nothing()
     {
         using var cluster = Create(1);
-        cluster.Bucket.Faults = (_, isChange) => isChange ? BucketFault.None : BucketFault.Refuses;
+        cluster.Bucket.Faults = (key, isChange) => isChange || SimulatedBucket.IsMarker(key) ? BucketFault.None : BucketFault.Refuses;
         cluster.Run(async () =>
         {
             await cluster.CreateTieredAsync();
@@ -203,7 +203,9 @@ public sealed class MishapTests
             // Whichever partition the sweep meets first is refused for good.
             string? refused = null;
             cluster.Bucket.Faults = (key, _) =>
-                (refused ??= Path.GetDirectoryName(key)) == Path.GetDirectoryName(key) ? BucketFault.Refuses : BucketFault.None;
+                !SimulatedBucket.IsMarker(key) && (refused ??= Path.GetDirectoryName(key)) == Path.GetDirectoryName(key)
+                    ? BucketFault.Refuses
+                    : BucketFault.None;
             await connection.DeleteTopicAsync("stuck");
             await connection.DeleteTopicAsync(Name);
             await cluster.UntilAsync(() => cluster.SegmentCount() == 1);

@@ -4,6 +4,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
+using LogCluster.Simulation.Buckets;
 using LogCluster.Storage;
 using static LogCluster.Broker.Tests.Support.Requests;
 
@@ -92,6 +93,24 @@ internal static class TieredCluster
                 ErrorCode.None,
                 (await connection.ProduceAsync(Name, Batches.At(Batches.FirstTimestampMs + number, ValueOf(number)))).ErrorCode
             );
+    }
+
+    /// <summary>Creates the topic with 40 records, and waits until these nodes store only its last segment locally.</summary>
+    public static void FillAndOffload(this TestCluster cluster, params int[] nodes) =>
+        cluster.Run(async () =>
+        {
+            await cluster.CreateTieredAsync();
+            await cluster.FillAsync(0, 40);
+            await cluster.UntilAsync(() => nodes.All(node => cluster.LogOf(node).LocalStartOffset == 36));
+        });
+
+    public static string StoreProblemOf(this TestCluster cluster, int node) => cluster.Node(node).Replicas!.DescribeStoreProblem() ?? "";
+
+    /// <summary>Removes the objects of the oldest segments, as a lifecycle rule does.</summary>
+    public static void Expire(this SimulatedBucket bucket, int segmentCount)
+    {
+        foreach (var key in bucket.Objects.Keys.Take(3 * segmentCount).ToList())
+            bucket.Objects.Remove(key);
     }
 
     public static async Task UntilAsync(this TestCluster cluster, Func<bool> condition, int seconds = 20)

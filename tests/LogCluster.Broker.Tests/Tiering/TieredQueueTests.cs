@@ -186,6 +186,32 @@ public sealed class TieredQueueTests : IDisposable
     }
 
     [Fact]
+    public void A_queue_can_be_trimmed_past_lost_messages_but_no_further()
+    {
+        FillQueue();
+        _node.Restart(isClean: true, whileDown: () => Bucket.Expire(3));
+        _node.Broker.RunAmqp(async channel => Assert.Null(await channel.GetAsync(Queue)));
+        _node.Wait(5);
+        var lostEnd = LogOf(QueueTopic).RemoteStatus!.LostEndOffset;
+        Assert.InRange(lostEnd, 1, Count / 2);
+        Assert.Equal(ErrorCode.PolicyViolation, _node.Trim(QueueTopic, lostEnd + 1));
+        Assert.Equal(ErrorCode.PolicyViolation, _node.Trim(QueueTopic, -1));
+        Assert.Equal(ErrorCode.None, _node.Trim(QueueTopic, lostEnd));
+        _node.Broker.RunAmqp(async channel => Assert.Equal(ValuesOf((int)lostEnd, Count), await channel.DrainAsync(Queue)));
+    }
+
+    [Fact]
+    public void Workers_continue_after_a_trim_past_lost_records()
+    {
+        FillForWorkers();
+        Bucket.Expire(3);
+        var worker = new Worker(_node);
+        AssertGetsNothing(worker);
+        Assert.Equal(ErrorCode.None, _node.Trim(Worker.Topic, LogOf(Worker.Topic).RemoteStatus!.LostEndOffset));
+        Assert.Equal(ValuesOf(12, Count).Select(value => $"{value}#1"), Work(worker, 12, Count));
+    }
+
+    [Fact]
     public void A_get_waits_for_its_download()
     {
         FillQueue();

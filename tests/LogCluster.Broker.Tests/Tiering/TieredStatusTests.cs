@@ -13,7 +13,7 @@ public sealed class TieredStatusTests
 {
     [Theory]
     [InlineData(BucketFault.Refuses, "SlowDown (503)")]
-    [InlineData(BucketFault.Hangs, "has not answered for a minute")]
+    [InlineData(BucketFault.Hangs, "has not answered for 60 seconds")]
     [InlineData(BucketFault.IsSlow, "the copies are slower than the producers")]
     public void A_broker_says_why_copies_are_behind_and_how_fast_the_rest_grows(BucketFault fault, string problem)
     {
@@ -29,7 +29,7 @@ public sealed class TieredStatusTests
                 healthy.RemoteBytes
             );
 
-            cluster.Bucket.Faults = (_, _) => fault;
+            cluster.Bucket.Faults = (key, _) => SimulatedBucket.IsMarker(key) ? BucketFault.None : fault;
             await ProduceSlowlyAsync(cluster, 30, 110);
             var behind = await DescribeAsync(connection);
             Assert.Contains(problem, behind.BucketProblem, StringComparison.Ordinal);
@@ -53,7 +53,7 @@ public sealed class TieredStatusTests
             await cluster.CreateTieredAsync();
             await cluster.FillAsync(0, 20);
             await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 16);
-            cluster.Bucket.Faults = (_, _) => BucketFault.Refuses;
+            cluster.Bucket.Faults = (key, _) => SimulatedBucket.IsMarker(key) ? BucketFault.None : BucketFault.Refuses;
             await connection.FetchAsync(0);
             await cluster.Delay(TimeSpan.FromSeconds(3));
             var failed = await DescribeAsync(connection);

@@ -124,6 +124,32 @@ public sealed class TieringSettingsTests
     }
 
     [Fact]
+    public void A_rolling_restart_moves_a_cluster_to_a_copy_of_its_store()
+    {
+        using var cluster = Create(3);
+        cluster.FillAndOffload(1, 2, 3);
+        cluster.Run(() => cluster.AlterAsync(Topic, ("remote.log.copy.disable", "true"), ("local.retention.bytes", "-2")));
+        var old = cluster.Bucket.Objects.ToList();
+        old.ForEach(entry => cluster.Bucket.Objects.Add($"new/{entry.Key}", entry.Value));
+        cluster.Overrides = _ => [("logcluster.remote.log.storage.url", "s3://bucket/new/prefix")];
+        foreach (var node in Enumerable.Range(1, 3))
+        {
+            cluster.Stop(node);
+            cluster.Start(node);
+            cluster.Run(() => cluster.UntilInSyncAsync(node, Name, 3));
+            cluster.Run(() => cluster.FillAsync(32 + (8 * node), 40 + (8 * node)));
+        }
+
+        old.ForEach(entry => cluster.Bucket.Objects.Remove(entry.Key));
+        cluster.Run(async () =>
+        {
+            await cluster.AlterAsync(Topic, ("remote.log.copy.disable", "false"), ("local.retention.bytes", "1"));
+            await cluster.UntilAsync(() => cluster.LogOf(cluster.Leader()).SegmentCount == 1);
+            Assert.Equal(ValuesOf(0, 64), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
     public void A_new_default_of_compaction_spares_a_tiered_topic()
     {
         using var cluster = Create(1);

@@ -94,7 +94,9 @@ public sealed class TieredTopicTests : IDisposable
             () => logctl.RunAsync("health"),
             result => result.Output.Contains("is full in", StringComparison.Ordinal)
         );
-        var cause = $"in trouble with the bucket: old-0; a segment cannot be copied: the directory {Bucket} does not exist";
+        var cause =
+            $"in trouble with the bucket: old-0; uploads, remote deletions and local retention are paused: "
+            + $"the directory {Bucket} does not exist";
         Assert.Contains(cause, health.EndedWith(1).Output, StringComparison.Ordinal);
         await Wait.ForAsync(
             () => console.CallAsync(HttpMethod.Get, "health"),
@@ -121,6 +123,100 @@ public sealed class TieredTopicTests : IDisposable
 
         Assert.Equal(["2"], await logctl.ColumnsAsync("offsets lag billing", "lag"));
         (await logctl.RunAsync("search old --text first --timeout 2s")).EndedWith(1);
+    }
+
+    [Fact]
+    public async Task A_cluster_moves_to_a_copy_of_its_store_and_adopts_an_empty_store_only_on_request()
+    {
+        Directory.CreateDirectory(Bucket);
+        var link = Path.Combine(_directory.Path, "current");
+        Directory.CreateSymbolicLink(link, Bucket);
+        await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={link}"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        await logctl.LinesAsync("produce old", "first");
+        await logctl.UntilAsync("1 0", "topics describe old", "logEndOffset", "localBytes");
+
+        await logctl.LinesAsync("topics alter old --set remote.log.copy.disable=true --unset local.retention.ms");
+        await new Tool("cp", "-r", Bucket, $"{Bucket}-copy").RunAsync();
+        await RestartWithAsync($"{Bucket}-copy");
+        await logctl.LinesAsync("topics alter old --unset remote.log.copy.disable --set local.retention.ms=1");
+        await logctl.LinesAsync("produce old", "second");
+        await logctl.UntilAsync("2 0", "topics describe old", "logEndOffset", "localBytes");
+        Assert.Equal(["0"], await logctl.ColumnsAsync("search old --text first", "offset"));
+
+        await RestartWithAsync(Directory.CreateDirectory($"{Bucket}-empty").FullName);
+        await FollowAdviceAsync("cluster adopt-store 1 --execute");
+        await logctl.RunAsync("search old --text first --timeout 5s");
+        await FollowAdviceAsync("topics trim old:0 --to 2 --execute");
+        await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.ExitCode == 0);
+
+        Task RestartWithAsync(string store)
+        {
+            Directory.Delete(link);
+            Directory.CreateSymbolicLink(link, store);
+            return node.RestartAsync(killed: false);
+        }
+
+        async Task FollowAdviceAsync(string command)
+        {
+            await UntilHealthSaysAsync(logctl, $"logctl {command}");
+            await logctl.LinesAsync(command);
+        }
+    }
+
+    [Fact]
+    public async Task Health_names_a_tiered_topic_on_a_broker_without_a_store()
+    {
+        await using var first = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
+        var logctl = new Logctl(first.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        await first.TerminateAsync();
+        var node = first.With(Quick);
+        await node.StartAgainAsync();
+        try
+        {
+            await UntilHealthSaysAsync(logctl, $"its segments stay on disk, because this node has no {UrlKey}");
+        }
+        finally
+        {
+            await node.KillAsync();
+        }
+    }
+
+    [Fact]
+    public async Task A_hung_directory_times_out_and_does_not_block_the_shutdown()
+    {
+        Directory.CreateDirectory(Bucket);
+        await using var node = await BrokerProcess.StartAsync([.. Quick, $"{UrlKey}={Bucket}"]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create old {Tiered}");
+        await logctl.LinesAsync("produce old", "first");
+        await logctl.UntilAsync("1 0", "topics describe old", "logEndOffset", "localBytes");
+
+        // Opening a named pipe blocks like a lost NFS server.
+        await new Tool("mkfifo", $"{Bucket}.pipe").RunAsync();
+        await new Tool("mv", $"{Bucket}.pipe", Directory.GetFiles(Bucket).Single()).RunAsync();
+        await UntilHealthSaysAsync(logctl, "has not answered for 10 seconds");
+        Assert.Equal(0, (await node.TerminateAsync()).ExitCode);
+    }
+
+    [Theory]
+    [InlineData(233, "")]
+    [InlineData(3, "clone")]
+    public async Task The_migration_check_names_topics_with_custom_object_keys(int nameLength, string copyId)
+    {
+        await using var node = await BrokerProcess.StartAsync([
+            .. Quick,
+            $"{UrlKey}={_directory.Path}",
+            $"logcluster.remote.log.storage.copy.id={copyId}",
+        ]);
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync($"topics create {new string('n', nameLength)} {Tiered}");
+        await Wait.ForAsync(
+            () => logctl.RunAsync("migrate check"),
+            result => result.Output.Contains("cannot read the remote segments of nnn", StringComparison.Ordinal)
+        );
     }
 
     [Theory]
@@ -214,6 +310,9 @@ public sealed class TieredTopicTests : IDisposable
             Assert.DoesNotContain("do-not-tell", output + errors, StringComparison.Ordinal);
         }
     }
+
+    private static async Task UntilHealthSaysAsync(Logctl logctl, string text) =>
+        await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.Output.Contains(text, StringComparison.Ordinal));
 
     private static async Task ProduceAsync(Logctl logctl, CancellationToken stop)
     {

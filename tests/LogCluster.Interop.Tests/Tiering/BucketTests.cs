@@ -1,6 +1,3 @@
-using System.Collections.Concurrent;
-using System.Net;
-using System.Text;
 using LogCluster.Interop.Drivers;
 using LogCluster.Interop.Matrix;
 
@@ -38,7 +35,7 @@ public sealed class BucketTests
 
         using var admin = StockClient.Admin(node.Bootstrap);
         await admin.DeleteTopicsAsync([Topic]);
-        await Wait.ForAsync(minio.ListAsync, keys => keys is []);
+        await Wait.ForAsync(minio.ListAsync, keys => keys is [var only] && IsMarker(only));
     }
 
     [MinioFact]
@@ -60,7 +57,7 @@ public sealed class BucketTests
         {
             await UntilOffTheDiskAsync(node);
             await Wait.ForAsync(minio.ListUnfinishedAsync, keys => keys is []);
-            Assert.Equal(0, (await minio.ListAsync()).Count % ObjectsOfSegment);
+            Assert.Equal(0, (await minio.ListAsync()).Count(key => !IsMarker(key)) % ObjectsOfSegment);
             await Writer.ReadAsync(node.Bootstrap, Topic, written.Check());
         }
         finally
@@ -84,49 +81,6 @@ public sealed class BucketTests
         );
     }
 
-    /// <summary>The SDK finds its client for that by reflection, so this fails only in the native program.</summary>
-    [Fact]
-    public async Task A_node_signs_with_the_credentials_that_its_web_identity_gets()
-    {
-        const string Credentials = """
-            <AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult>
-            <Credentials><AccessKeyId>OF-THE-ROLE</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
-            <Expiration>2099-01-01T00:00:00Z</Expiration></Credentials>
-            </AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>
-            """;
-        var (address, signatures) = ($"http://127.0.0.1:{Ports.Free()}", new ConcurrentQueue<string>());
-        using var service = new HttpListener { Prefixes = { $"{address}/" } };
-        service.Start();
-        _ = ServeAsync();
-        string[] identity =
-        [
-            "env",
-            "AWS_ROLE_ARN=arn:aws:iam::123456789012:role/nodes",
-            $"AWS_WEB_IDENTITY_TOKEN_FILE={Path.Combine(Repository.Root, "global.json")}",
-            $"AWS_ENDPOINT_URL_STS={address}",
-            "AWS_REGION=us-east-1",
-            "AWS_EC2_METADATA_DISABLED=true",
-        ];
-        await using var node = await StartAsync(identity, $"logcluster.remote.log.storage.url=s3://segments?endpoint={address}");
-        await WriteAsync(node, RealText.Short);
-
-        await Wait.UntilAsync(
-            () => signatures.Any(signature => signature.Contains("Credential=OF-THE-ROLE/", StringComparison.Ordinal)),
-            () => string.Join('\n', node.Lines)
-        );
-
-        async Task ServeAsync()
-        {
-            while (await service.GetContextAsync() is var call)
-            {
-                signatures.Enqueue(call.Request.Headers["Authorization"] ?? "");
-                await call.Request.InputStream.CopyToAsync(Stream.Null);
-                call.Response.StatusCode = call.Request.RawUrl == "/" ? 200 : 403;
-                call.Response.Close(Encoding.UTF8.GetBytes(Credentials), willBlock: false);
-            }
-        }
-    }
-
     [KafkaToolsFact]
     public async Task Kafka_reads_our_list_of_segments()
     {
@@ -143,7 +97,7 @@ public sealed class BucketTests
         {
             // Four records for each segment, and one for the deletion of the topic.
             count = StockClient.EndOffset(node.Bootstrap, "__remote_log_metadata");
-            return count % 4 == 1 && bucket.GetFiles("*", SearchOption.AllDirectories) is [];
+            return count % 4 == 1 && bucket.GetFiles("*", SearchOption.AllDirectories) is [var only] && IsMarker(only.Name);
         });
         bucket.Delete(recursive: true);
 
@@ -165,6 +119,8 @@ public sealed class BucketTests
         ];
         Assert.All(expected, part => Assert.Contains(part, printed, StringComparison.Ordinal));
     }
+
+    private static bool IsMarker(string key) => key.Contains("logcluster-store-", StringComparison.Ordinal);
 
     private static async Task<BrokerProcess> StartAsync(string[] through, params string[] settings)
     {

@@ -15,12 +15,16 @@ public sealed class SimulatedBucket(SimulatedWorld world)
 
     public SortedDictionary<string, byte[]> Objects { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>The marker objects of tiered storage. They outlive all topics, and brokers may rewrite them.</summary>
+    public SortedDictionary<string, byte[]> Markers { get; } = new(StringComparer.Ordinal);
+
     /// <summary>The keys whose puts have begun, and were neither completed nor aborted.</summary>
     public SortedSet<string> UnfinishedPuts { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Says how a call behaves, by its key and by whether it changes the bucket.</summary>
     public Func<string, bool, BucketFault> Faults { get; set; } = (_, _) => BucketFault.None;
 
+    /// <summary>The number of reads, without those of markers.</summary>
     public int ReadCount { get; private set; }
 
     public int RunningCountMax { get; set; }
@@ -29,6 +33,10 @@ public sealed class SimulatedBucket(SimulatedWorld world)
 
     /// <summary>The client of one process.</summary>
     public IObjectStore Open(SimulatedNode machine) => new Client(this, machine.Time);
+
+    public static bool IsMarker(string key) => key.Contains("logcluster-store-", StringComparison.Ordinal);
+
+    private SortedDictionary<string, byte[]> TableOf(string key) => IsMarker(key) ? Markers : Objects;
 
     private void RunLate(Action effect) => world.Schedule(LongDelay, (_server ??= world.AddNode("bucket")).Context, effect);
 
@@ -50,7 +58,9 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                 isChange: true,
                 () =>
                 {
-                    if (!bucket.Objects.TryAdd(key, bytes))
+                    if (IsMarker(key))
+                        bucket.Markers[key] = bytes;
+                    else if (!bucket.Objects.TryAdd(key, bytes))
                         throw new SimulationException($"{key} was overwritten");
                     bucket.UnfinishedPuts.Remove(key);
                 },
@@ -61,13 +71,13 @@ public sealed class SimulatedBucket(SimulatedWorld world)
         public async Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation)
         {
             var count = 0;
-            bucket.ReadCount++;
+            bucket.ReadCount += IsMarker(key) ? 0 : 1;
             await CallAsync(
                 key,
                 isChange: false,
                 () =>
                 {
-                    var bytes = bucket.Objects.GetValueOrDefault(key) ?? throw new FileNotFoundException($"{key} does not exist");
+                    var bytes = bucket.TableOf(key).GetValueOrDefault(key) ?? throw new FileNotFoundException($"{key} does not exist");
                     var rest = bytes.AsSpan((int)Math.Min(position, bytes.Length));
                     count = Math.Min(rest.Length, destination.Length);
                     rest[..count].CopyTo(destination.Span);
@@ -90,7 +100,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
         }
 
         public Task DeleteAsync(string key, CancellationToken cancellation) =>
-            CallAsync(key, isChange: true, () => bucket.Objects.Remove(key), cancellation);
+            CallAsync(key, isChange: true, () => bucket.TableOf(key).Remove(key), cancellation);
 
         public Task AbortPutsAsync(string key, CancellationToken cancellation) =>
             CallAsync(key, isChange: true, () => bucket.UnfinishedPuts.Remove(key), cancellation);
@@ -104,7 +114,9 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                 BucketFault.IsSlow => LongDelay,
                 _ => TimeSpan.FromMilliseconds(5),
             };
-            bucket.RunningCountMax = Math.Max(bucket.RunningCountMax, ++bucket.RunningCount);
+            var weight = IsMarker(key) ? 0 : 1;
+            bucket.RunningCount += weight;
+            bucket.RunningCountMax = Math.Max(bucket.RunningCountMax, bucket.RunningCount);
             try
             {
                 await Task.Delay(delay, time, cancellation);
@@ -115,7 +127,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
             }
             finally
             {
-                bucket.RunningCount--;
+                bucket.RunningCount -= weight;
             }
 
             if (fault is BucketFault.Refuses or BucketFault.LosesResponse or BucketFault.TakesEffectLate)

@@ -77,7 +77,7 @@ internal sealed class SavedMetadata(BackupContext node)
             )
                 is { IsSensitive: false }
                 && !BackupKeys.IsOfBackup(key)
-                && key != MetadataImageRecords.CopyIdKey,
+                && key is not (MetadataImageRecords.CopyIdKey or Rules.StoreIdSetting.Key),
             _ => record is AccessControlEntryRecord or ClientQuotaRecord,
         };
 }

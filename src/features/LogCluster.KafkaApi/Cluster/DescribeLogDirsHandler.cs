@@ -14,7 +14,8 @@ namespace LogCluster.KafkaApi.Cluster;
 /// future log.
 /// </summary>
 /// <param name="skipsCopied">The value of <c>follower.fetch.last.tiered.offset.enable</c>.</param>
-public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool skipsCopied)
+/// <param name="storeProblem">Returns the broker-wide problem of tiered storage, or null.</param>
+public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool skipsCopied, Func<string?> storeProblem)
     : ApiHandler<DescribeLogDirsRequest, DescribeLogDirsResponse>
 {
     /// <summary>The first version with the size of the disk.</summary>
@@ -40,15 +41,16 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
         );
     }
 
-    private static DescribeLogDirsResponse.DescribeLogDirsResult Describe(
-        LogDirectory directory,
-        IEnumerable<DescribedLog> logs,
-        short version
-    )
+    private DescribeLogDirsResponse.DescribeLogDirsResult Describe(LogDirectory directory, IEnumerable<DescribedLog> logs, short version)
     {
         if (directory.IsOffline)
             return Offline(directory.Path);
-        var result = new DescribeLogDirsResponse.DescribeLogDirsResult { LogDir = directory.Path, IsCordoned = directory.IsCordoned };
+        var result = new DescribeLogDirsResponse.DescribeLogDirsResult
+        {
+            LogDir = directory.Path,
+            IsCordoned = directory.IsCordoned,
+            StoreProblem = storeProblem() ?? "",
+        };
         try
         {
             if (version >= CapacityVersion)
@@ -101,6 +103,8 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             UncopiedBytesPerSecond = tier?.UncopiedBytesPerSecond ?? 0,
             BucketProblem = tier?.Problem ?? "",
             IsCopyBehind = tier is { IsCopyBehind: true },
+            LostEndOffset = tier?.LostEndOffset ?? 0,
+            HasCustomKeys = tier is { HasCustomKeys: true },
             SkipsCopied = tier is not null && skipsCopied,
         };
     }

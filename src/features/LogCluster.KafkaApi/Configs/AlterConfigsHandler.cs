@@ -10,6 +10,7 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.KafkaApi.Configs;
 
@@ -197,9 +198,14 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     protected override Admission Authorize(TRequest request, RequestContext context) =>
         Split(
             ResourcesOf(request),
-            resource => CheckAccess(Describe(resource), context.Access),
+            resource =>
+                SetsOnlyStoreId(Describe(resource)) && context.Access.IsNode ? null : CheckAccess(Describe(resource), context.Access),
             (response, resource, fault) => ResultsOf(response).Add(Answer(Describe(resource).Resource, fault))
         );
+
+    /// <summary>Brokers record the id of their object store themselves, and may have no permission besides CLUSTER_ACTION.</summary>
+    private bool SetsOnlyStoreId(RequestedChange change) =>
+        this is not AlterConfigsHandler && change.Resource == ConfigResource.AllBrokers && change.Keys is [StoreIdSetting.Key];
 
     private static Fault? CheckAccess(RequestedChange change, Access access) =>
         access.Check(AclOperation.AlterConfigs, change.Resource.Protected)

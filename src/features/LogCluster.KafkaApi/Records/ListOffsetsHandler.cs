@@ -3,10 +3,12 @@ using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Node.Groups;
+using LogCluster.Node.Quotas;
 using LogCluster.Node.Records;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Storage;
 
 namespace LogCluster.KafkaApi.Records;
 
@@ -14,9 +16,10 @@ namespace LogCluster.KafkaApi.Records;
 /// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2
 /// earliest, -3 largest timestamp (7+), -4 earliest on disk (8+), -5 latest in the bucket (9+), -6 earliest that is not in the bucket
 /// (11+). Only the leader answers. Replicas see its whole log. A new leader that does not know its high watermark yet returns an error
-/// (KIP-207). A search in the bucket that takes too long gives REQUEST_TIMED_OUT (KIP-1075).
+/// (KIP-207). A search in the bucket that takes too long gives REQUEST_TIMED_OUT (KIP-1075). Its downloads count against the
+/// fetch quota.
 /// </summary>
-public sealed class ListOffsetsHandler(PartitionFinder finder, LiveConfig config, TimeProvider time)
+public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quotas, LiveConfig config, TimeProvider time)
     : ApiHandler<ListOffsetsRequest, ListOffsetsResponse>
 {
     private const int ConsumerReplicaId = -1;
@@ -77,6 +80,12 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, LiveConfig config
         return response;
     }
 
+    private LookupClient ClientOf(RequestContext context)
+    {
+        var client = context.Client;
+        return new(client.Caller.Principal, () => quotas.IsOverFetchQuota(client), bytes => quotas.ChargeFetched(client, bytes));
+    }
+
     private async Task<ListOffsetsResponse.ListOffsetsPartitionResponse> FindAsync(
         ListOffsetsRequest request,
         string topic,
@@ -126,7 +135,7 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, LiveConfig config
                 wanted.Timestamp,
                 readCommitted,
                 request.ReplicaId != ConsumerReplicaId,
-                context.Client.Caller.Principal,
+                deadline.CanBeCanceled ? ClientOf(context) : null,
                 deadline
             );
             if (response.ErrorCode == ErrorCode.OffsetNotAvailable && version < OffsetNotAvailableVersion)

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Runtime;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;
@@ -9,16 +10,26 @@ namespace LogCluster.Tiering.Maintenance;
 /// <summary>
 /// Deletes the remote segments of deleted topics. A topic's absence from the metadata proves nothing: this node may lag, or the metadata
 /// may have been recovered after a loss. Brokers that observe a deletion therefore record it in <c>__remote_log_metadata</c>, and the
-/// leader of that record's partition deletes the segments. <see cref="Note"/> is thread-safe; only the manager's loop uses the other
-/// members.
+/// leader of that record's partition deletes the segments. Recording never waits for the object store. <see cref="Note"/> and
+/// <see cref="Problem"/> are thread-safe; only the manager's loop uses the other members.
 /// </summary>
-internal sealed class DeletedTopics(TieringServices services)
+/// <param name="metadata">Supplies the deletions that this node missed, or did not record, before its last start.</param>
+internal sealed class DeletedTopics(TieringServices services, MetadataCache metadata, NodeFailures failures)
 {
     private readonly SegmentTransfers _transfers = new(services);
     private readonly Lock _lock = new();
 
     /// <summary>The deletions that this node has seen, and not recorded yet.</summary>
     private readonly List<Deletion> _notes = [];
+
+    private volatile string? _recordingProblem;
+    private volatile string? _sweepProblem;
+
+    /// <summary>Why the objects of a deleted topic remain, as a clause; null if the last attempts succeeded.</summary>
+    public string? Problem => _recordingProblem ?? _sweepProblem;
+
+    /// <summary>The running task that records deletions, which never faults.</summary>
+    public Task Recording { get; private set; } = Task.CompletedTask;
 
     /// <summary>The running cleanup task, which never faults.</summary>
     public Task Sweep { get; private set; } = Task.CompletedTask;
@@ -53,46 +64,32 @@ internal sealed class DeletedTopics(TieringServices services)
         }
     }
 
-    /// <summary>Starts a cleanup pass, unless the previous pass is still running.</summary>
-    /// <param name="abandonedBeforeMs">Uploads first seen after this monotonic time may still be running.</param>
-    public void StartSweep(TopicImage? catalog, long abandonedBeforeMs, NodeFailures failures)
+    /// <summary>Starts recording the noted deletions, unless that is already running.</summary>
+    public void StartRecording(TopicImage? catalog)
     {
-        if (!Sweep.IsCompleted)
-            return;
-        if (catalog is not null)
+        if (catalog is null)
         {
-            Sweep = SweepAsync(catalog, abandonedBeforeMs, failures);
-            return;
+            lock (_lock)
+                _notes.Clear();
         }
 
-        lock (_lock)
-            _notes.Clear();
+        if (Recording.IsCompleted)
+            Recording = GuardAsync(RecordAsync());
     }
 
-    private async Task SweepAsync(TopicImage catalog, long abandonedBeforeMs, NodeFailures failures)
+    /// <summary>Starts a cleanup pass, unless the previous pass is still running.</summary>
+    /// <param name="abandonedBeforeMs">Uploads first seen after this monotonic time may still be running.</param>
+    public void StartSweep(TopicImage? catalog, long abandonedBeforeMs)
     {
-        RemotePartition? current = null;
+        if (Sweep.IsCompleted)
+            Sweep = GuardAsync(SweepAsync(catalog, abandonedBeforeMs));
+    }
+
+    private async Task GuardAsync(Task work)
+    {
         try
         {
-            while (FirstNote() is { } note)
-            {
-                current = note.WasTiered ? note.Partition : null;
-                await _transfers.MarkDeletedAsync(note.Partition, note.WasTiered);
-                current = null;
-                lock (_lock)
-                    _notes.Remove(note);
-            }
-
-            foreach (var (index, _) in catalog.Partitions.Where(shard => shard.Value.Leader == services.Self))
-            {
-                foreach (var deleted in (await services.Catalog.RefreshShardAsync(index)).Where(one => one.IsTopicDeleted))
-                    await DeleteAsync(deleted, abandonedBeforeMs);
-            }
-        }
-        catch (IOException e)
-        {
-            if (current is not null)
-                Report(current, e);
+            await work;
         }
         catch (Exception e)
         {
@@ -100,8 +97,60 @@ internal sealed class DeletedTopics(TieringServices services)
         }
     }
 
-    /// <summary>Deletes the segments of one partition. A failure is logged and does not block other partitions.</summary>
-    private async Task DeleteAsync(PartitionSegments deleted, long abandonedBeforeMs)
+    private async Task RecordAsync()
+    {
+        string? problem = null;
+        foreach (var note in CopyNotes())
+        {
+            try
+            {
+                await _transfers.MarkDeletedAsync(note.Partition, note.WasTiered);
+                lock (_lock)
+                    _notes.Remove(note);
+            }
+            catch (IOException e)
+            {
+                problem ??= note.WasTiered ? Report(note.Partition, e) : null;
+            }
+        }
+
+        _recordingProblem = problem;
+    }
+
+    private async Task SweepAsync(TopicImage? catalog, long abandonedBeforeMs)
+    {
+        await Recording;
+        var deleted = new List<PartitionSegments>();
+        foreach (var (index, _) in catalog?.Partitions.Where(shard => shard.Value.Leader == services.Self) ?? [])
+        {
+            try
+            {
+                foreach (var partition in await services.Catalog.RefreshShardAsync(index))
+                {
+                    if (partition.IsTopicDeleted)
+                        deleted.Add(partition);
+                    else if (partition.ById.Values.FirstOrDefault()?.Partition is { } name && WasDeletedBeforeStart(name.Id.TopicId))
+                        await _transfers.MarkDeletedAsync(name, wasTiered: true);
+                }
+            }
+            catch (IOException)
+            {
+                // The metadata partition is failing over. Its next leader continues the cleanup.
+            }
+        }
+
+        string? problem = null;
+        foreach (var partition in deleted.TakeWhile(_ => services.Identity.IsVerified))
+            problem = await DeleteAsync(partition, abandonedBeforeMs) ?? problem;
+        _sweepProblem = problem;
+    }
+
+    /// <summary>A restore can recreate a topic with the same id, so the topic must also be absent now.</summary>
+    private bool WasDeletedBeforeStart(Uuid topicId) =>
+        metadata.TopicsDeletedBeforeStart.Contains(topicId) && metadata.Current.FindTopic(topicId) is null;
+
+    /// <summary>Deletes the segments of one partition. Returns a failure as text, so that it blocks no other partition.</summary>
+    private async Task<string?> DeleteAsync(PartitionSegments deleted, long abandonedBeforeMs)
     {
         Invariant.Check(deleted.IsTopicDeleted);
         foreach (var segment in deleted.ById.Values.Where(one => one.State != SegmentState.CopyStarted || one.SeenMs < abandonedBeforeMs))
@@ -112,19 +161,26 @@ internal sealed class DeletedTopics(TieringServices services)
             }
             catch (IOException e)
             {
-                Report(segment.Partition, e);
-                return;
+                return _sweepProblem = Report(segment.Partition, e);
             }
         }
+
+        return null;
     }
 
-    private void Report(RemotePartition partition, IOException fault) =>
-        services.Logger.LogTieringFailed(partition, $"the segments of this deleted topic stay for now: {fault.Message}");
+    /// <summary>Describes a failure, and logs it if it is the first.</summary>
+    private string Report(RemotePartition partition, IOException fault)
+    {
+        var problem = $"the objects of the deleted topic {partition.Topic} cannot be deleted: {fault.Message}";
+        if (Problem is null)
+            services.Logger.LogTieringFailed(partition, problem);
+        return problem;
+    }
 
-    private Deletion? FirstNote()
+    private List<Deletion> CopyNotes()
     {
         lock (_lock)
-            return _notes.FirstOrDefault();
+            return [.. _notes];
     }
 
     private sealed record Deletion(RemotePartition Partition, bool WasTiered);

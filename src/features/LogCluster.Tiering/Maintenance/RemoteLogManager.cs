@@ -3,10 +3,14 @@ using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
+using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Rules;
 using LogCluster.Storage;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
@@ -18,12 +22,19 @@ namespace LogCluster.Tiering.Maintenance;
 /// <list type="number">
 /// <item>It finds the replicas of tiered topics, and gives each a <see cref="RemoteLog"/>.</item>
 /// <item>For those that are due it refreshes the list of segments, and runs their <see cref="TierMaintenance"/>.</item>
-/// <item>It starts the next upload or deletion of each partition that it leads, a few at a time, in the background.</item>
+/// <item>It starts the next upload and deletion of each partition that it leads, in the background, if the store is verified.</item>
 /// </list>
 /// Partitions whose last upload failed retry one at a time with backoff, because each attempt leaves a permanent record. Other partitions
-/// are unaffected. Started and stopped once; <see cref="Apply"/> and <see cref="Led"/> are thread-safe.
+/// are unaffected. Started and stopped once; the other public members are thread-safe.
 /// </summary>
-public sealed class RemoteLogManager(TieringServices services, PartitionTable partitions, LiveConfig config, NodeRuntime runtime)
+public sealed class RemoteLogManager(
+    TieringServices services,
+    PartitionTable partitions,
+    MetadataCache metadata,
+    LeaderRouter router,
+    LiveConfig config,
+    NodeRuntime runtime
+)
 {
     public const string LoopName = "tiered storage";
 
@@ -36,7 +47,8 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     private readonly AsyncSignal _wakes = new(services.Time);
     private readonly SegmentTransfers _transfers = new(services);
-    private readonly DeletedTopics _deleted = new(services);
+    private readonly DeletedTopics _deleted = new(services, metadata, runtime.Failures);
+    private readonly EarlyUploads _early = new(partitions, router, runtime);
     private readonly Random _random = runtime.OwnRandom();
     private volatile MetadataImage _image = MetadataImage.Empty;
     private volatile List<TierMaintenance> _logs = [];
@@ -52,6 +64,18 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
 
     /// <summary>The status of each tiered partition that this node leads.</summary>
     public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);
+
+    /// <summary>The problem that affects the whole broker or a deleted topic, as a clause; null if there is none.</summary>
+    public string? Problem => services.Identity.Problem ?? _deleted.Problem;
+
+    /// <summary>Schedules the uploads that a follower needs to free disk space.</summary>
+    public void UploadEarly(UploadEarlyRequest request)
+    {
+        var wanted = request.Logs.ToLookup(log => new TopicIdPartition(log.TopicId, log.Partition), log => log.EndOffset);
+        foreach (var log in _logs.Where(log => log.Remote.Replica.IsLeader))
+            log.WantedEndOffset = wanted[log.Remote.Name.Id].Append(log.WantedEndOffset).Max();
+        Wake();
+    }
 
     /// <summary>Applies a metadata image. Call it after the partitions have applied the image.</summary>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -80,15 +104,23 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         {
             var wakes = _wakes.Version;
             FindLogs();
-            var isAnyShort = _logs.Count > 0 && partitions.Directories.Online.Any(directory => directory.IsShortOfSpace);
-            var passes = _logs.Where(log => IsDue(log, isAnyShort)).Select(RunPassAsync).ToList();
+            var lowOnSpace = partitions.Directories.Online.Where(directory => _logs.Count > 0 && directory.IsShortOfSpace).ToList();
+            var catalog = _image.FindTopic(SystemTopic.RemoteLogMetadata.Name);
+            var hasDeletions = _deleted.HasNotes;
+            _deleted.StartRecording(catalog);
+            var passes = _logs.Where(log => IsDue(log, lowOnSpace.Count > 0)).Select(RunPassAsync).ToList();
             foreach (var pass in passes)
                 await pass;
-            StartTransfers();
-            if (_deleted.HasNotes || MonotonicMs - sweptMs >= IntervalMs)
+            if (services.Identity.IsVerified)
+            {
+                _early.Run(_logs.Where(IsUsable), lowOnSpace, _image.IsFinalizedAt(ReleaseLevel.V011));
+                StartTransfers();
+            }
+
+            if (hasDeletions || MonotonicMs - sweptMs >= IntervalMs)
             {
                 sweptMs = MonotonicMs;
-                _deleted.StartSweep(_image.FindTopic(SystemTopic.RemoteLogMetadata.Name), AbandonedBeforeMs, runtime.Failures);
+                _deleted.StartSweep(catalog, AbandonedBeforeMs);
             }
 
             await _wakes.WaitAsync(
@@ -99,13 +131,15 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             );
         }
 
-        foreach (var transfer in _logs.Select(log => log.Transfer).Append(_deleted.Sweep))
+        var transfers = _logs.SelectMany(log => new[] { log.Upload.Running, log.Deletion.Running, log.LossCheck });
+        foreach (var transfer in transfers.Concat([_deleted.Recording, _deleted.Sweep, _early.Requests]))
             await transfer;
     }
 
     public void Stop() => _wakes.Close();
 
-    private void Wake() => _wakes.Set();
+    /// <summary>Runs the next turn of the loop now.</summary>
+    public void Wake() => _wakes.Set();
 
     private void FindLogs()
     {
@@ -130,14 +164,18 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         return new(remote);
     }
 
+    private static bool IsUsable(TierMaintenance log) => log.Remote.Replica is { IsClosed: false, IsOffline: false, Log.IsFailed: false };
+
     private bool IsDue(TierMaintenance log, bool isAnyDiskShort)
     {
         var replica = log.Remote.Replica;
-        if (replica.IsClosed || replica.IsOffline || replica.Log.IsFailed)
+        if (!IsUsable(log))
             return false;
         var isUnknown = replica.Log.Config.IsTiered && replica.Log.Tier.CopiedEndOffset < 0;
         return MonotonicMs >= log.DueMs
-            || log.HasTransferred
+            || log.Upload.HasFinished
+            || log.Deletion.HasFinished
+            || (log.Remote.Lost.HasSuspect && log.LossCheck.IsCompleted)
             || log.Epoch != replica.Leadership.Epoch
             || isUnknown
             || (isAnyDiskShort && replica.Log.Tier.CopiedEndOffset > replica.Log.LocalStartOffset)
@@ -151,16 +189,18 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         var replica = log.Remote.Replica;
         var epoch = replica.Leadership.Epoch;
         var wasUnknown = replica.Log.Tier.CopiedEndOffset < 0;
-        var isIdle = log.Transfer.IsCompleted || log.HasTransferred;
+        var finished = Array.FindAll([log.Upload, log.Deletion], slot => slot.HasFinished);
         var isRegular = MonotonicMs >= log.DueMs;
         log.DueMs = MaintenanceDeadlines.After(MonotonicMs, IntervalMs);
         try
         {
             await log.Remote.RefreshAsync();
             log.Run(epoch, runtime.WallClockMs, AbandonedBeforeMs, IsShortOfSpace(replica), isRegular);
-            if (isIdle)
-                log.HasTransferred = false;
-            Observe(log, log.AwaitsCopy && HasCopyDue(replica));
+            foreach (var slot in finished)
+                slot.HasFinished = false;
+            if (log.LossCheck.IsCompleted && (log.Remote.Lost.HasSuspect || (isRegular && log.Remote.Lost.EndOffset > 0)))
+                log.LossCheck = CheckLossAsync(log.Remote);
+            Observe(log, log.AwaitsCopy && HasCopyDue(log));
             if (wasUnknown || !replica.IsLeader || !log.AwaitsCopy)
                 log.Remote.Report(BucketOperation.Copy, problem: null);
             if (log.Deletable.Count == 0)
@@ -184,44 +224,71 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
     private void Observe(TierMaintenance log, bool hasCopyDue) =>
         log.Remote.Observe(hasCopyDue, TrendIntervals * Math.Min(IntervalMs, int.MaxValue));
 
-    private void StartTransfers()
+    private async Task CheckLossAsync(RemoteLog remote)
     {
-        var room = config.Current.RemoteLogManagerCopierThreadPoolSize - _logs.Count(log => !log.Transfer.IsCompleted);
-        var idle = _logs.Where(log =>
-            log is { Transfer.IsCompleted: true, HasTransferred: false }
-            && log.Remote.Replica.CanAppend
-            && log.Epoch == log.Remote.Replica.Leadership.Epoch
-        );
-        foreach (var log in idle.OrderBy(log => log.TransferredMs))
+        try
         {
-            var monotonicMs = MonotonicMs;
-            var mayCopy = monotonicMs >= log.RetryAt.CopyMs && (!log.HasCopyFailed || MayRetry(monotonicMs));
-            if (room <= 0 || _wakes.IsClosed)
-                break;
-            if (mayCopy && log.AwaitsCopy && HasCopyDue(log.Remote.Replica))
-                log.Transfer = RunAsync(log, BucketOperation.Copy, () => CopyAsync(log));
-            else if (log.Deletable.Count > 0 && monotonicMs >= log.RetryAt.DeleteMs)
-                log.Transfer = RunAsync(log, BucketOperation.Delete, () => DeleteAsync(log));
-            else
-                continue;
-            log.TransferredMs = monotonicMs;
-            room--;
+            if (services.Identity.IsVerified && remote.Chain is { } chain)
+                await remote.Lost.CheckAsync(chain);
+        }
+        catch (IOException)
+        {
+            // An outage proves no loss. The failed read is already reported, and its retry starts another check.
+        }
+        catch (Exception e)
+        {
+            runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
         }
     }
 
+    private void StartTransfers()
+    {
+        var uploads = FindStartable(
+            log => log.Upload,
+            config.Current.RemoteLogManagerCopierThreadPoolSize,
+            log => (!log.HasCopyFailed || MayRetry(MonotonicMs)) && log.AwaitsCopy && HasCopyDue(log)
+        );
+        foreach (var log in uploads)
+            log.Upload.Running = RunAsync(log, log.Upload, BucketOperation.Copy, CopyAsync);
+        var deletions = FindStartable(
+            log => log.Deletion,
+            config.Current.RemoteLogManagerExpirationThreadPoolSize,
+            log => log.Deletable.Count > 0
+        );
+        foreach (var log in deletions)
+            log.Deletion.Running = RunAsync(log, log.Deletion, BucketOperation.Delete, DeleteAsync);
+    }
+
+    /// <summary>Lazily returns the led partitions that can start one kind of transfer, longest waiting first.</summary>
+    private IEnumerable<TierMaintenance> FindStartable(
+        Func<TierMaintenance, TransferSlot> slotOf,
+        int runningMax,
+        Func<TierMaintenance, bool> hasWork
+    ) =>
+        _logs
+            .Where(log => slotOf(log) is { Running.IsCompleted: true, HasFinished: false } slot && MonotonicMs >= slot.RetryAtMs)
+            .Where(log => !_wakes.IsClosed && log.Remote.Replica.CanAppend && log.Epoch == log.Remote.Replica.Leadership.Epoch)
+            .OrderBy(log => slotOf(log).StartedMs)
+            .Where(hasWork)
+            .Take(runningMax - _logs.Count(log => !slotOf(log).Running.IsCompleted));
+
     private bool MayRetry(long monotonicMs) =>
         _failures is var (count, retryAtMs)
-        && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.HasCopyFailed && !log.Transfer.IsCompleted)));
+        && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.HasCopyFailed && !log.Upload.Running.IsCompleted)));
 
-    private bool HasCopyDue(Partition replica) =>
-        replica.Log.Tier.HasCopyDue(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
+    private bool HasCopyDue(TierMaintenance log) =>
+        log.Remote.Replica.Log.Tier.HasCopyDue(log.Remote.Replica.LastStableOffset, runtime.WallClockMs, IsUrgent(log));
+
+    private bool IsUrgent(TierMaintenance log) =>
+        log.WantedEndOffset > log.Remote.Replica.Log.Tier.CopiedEndOffset || IsShortOfSpace(log.Remote.Replica);
 
     private async Task CopyAsync(TierMaintenance log)
     {
         var (replica, epoch, id) = (log.Remote.Replica, log.Epoch, Uuid.Random(_random));
-        using var copy = replica.Log.Tier.BeginCopy(replica.LastStableOffset, runtime.WallClockMs, IsShortOfSpace(replica));
+        using var copy = replica.Log.Tier.BeginCopy(replica.LastStableOffset, runtime.WallClockMs, IsUrgent(log));
         if (copy is null)
             return;
+        log.UploadId = id;
         try
         {
             await _transfers.CopyAsync(log.Remote.Name, copy, id, () => replica.CanAppend && replica.Leadership.Epoch == epoch);
@@ -232,7 +299,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         catch (IOException) when (copy.DamagedOffset is { } offset)
         {
             replica.Faults.ReportDamage(offset);
-            log.RetryAt = log.RetryAt with { CopyMs = MonotonicMs + PauseMsMax };
+            log.Upload.RetryAtMs = MonotonicMs + PauseMsMax;
             throw;
         }
         catch (IOException) when (replica.CanAppend && replica.Leadership.Epoch == epoch)
@@ -244,7 +311,7 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
         }
     }
 
-    /// <summary>Deletes the deletable segments of a log. Stops early when an upload is due, because uploads have priority.</summary>
+    /// <summary>Deletes the deletable segments of a log.</summary>
     private async Task DeleteAsync(TierMaintenance log)
     {
         var (replica, epoch, deletable, wasTiered) = (log.Remote.Replica, log.Epoch, log.Deletable, log.Remote.Replica.Log.Config.IsTiered);
@@ -253,41 +320,36 @@ public sealed class RemoteLogManager(TieringServices services, PartitionTable pa
             if (!replica.CanAppend || replica.Leadership.Epoch != epoch || replica.Log.Config.IsTiered != wasTiered)
                 return;
             await _transfers.DeleteAsync(segment);
-            if (log.AwaitsCopy && HasCopyDue(replica))
-                return;
         }
     }
 
     /// <summary>
     /// Runs a transfer, reports its outcome and schedules a maintenance pass, because the next transfer depends on the result.
     /// </summary>
-    private async Task RunAsync(TierMaintenance log, BucketOperation operation, Func<Task> transfer)
+    private async Task RunAsync(TierMaintenance log, TransferSlot slot, BucketOperation operation, Func<TierMaintenance, Task> transfer)
     {
+        slot.StartedMs = MonotonicMs;
         var replica = log.Remote.Replica;
         var pauseMs = Math.Min(IntervalMs, PauseMsMax);
         try
         {
-            await transfer();
+            await transfer(log);
             pauseMs = 0;
             log.Remote.Report(operation, problem: null);
         }
-        catch (IOException e)
+        catch (Exception e)
         {
             var what = operation == BucketOperation.Copy ? "a segment cannot be copied" : "a segment cannot be deleted";
             if (replica.IsLeader && !_wakes.IsClosed)
                 log.Remote.Report(operation, $"{what}: {e.Message}");
-            pauseMs = operation == BucketOperation.Copy ? PauseMsMin : pauseMs;
-        }
-        catch (Exception e)
-        {
-            if (!replica.IsClosed)
+            if (e is IOException)
+                pauseMs = operation == BucketOperation.Copy ? PauseMsMin : pauseMs;
+            else if (!replica.IsClosed)
                 runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
         }
 
-        var (copyMs, deleteMs) = log.RetryAt;
-        log.RetryAt =
-            operation == BucketOperation.Copy ? (Math.Max(copyMs, MonotonicMs + pauseMs), deleteMs) : (copyMs, MonotonicMs + pauseMs);
-        log.HasTransferred = true;
+        slot.RetryAtMs = Math.Max(slot.RetryAtMs, MonotonicMs + pauseMs);
+        slot.HasFinished = true;
         Wake();
     }
 

@@ -50,6 +50,7 @@ internal sealed class SegmentTransfers(TieringServices services)
         await services.Bucket.PutAsync(segment, SegmentKeys.Indexes, joined);
         await services.Bucket.PutAsync(segment, SegmentKeys.Manifest, manifest);
         await services.Bucket.ConfirmAsync(segment, SegmentKeys.Manifest, manifest);
+        await services.Identity.RequireAsync();
         var finished = segment with
         {
             State = SegmentState.CopyFinished,
@@ -104,6 +105,9 @@ internal sealed class SegmentTransfers(TieringServices services)
         }
 
         await DeleteObjectsAsync(segment);
+
+        // Deleting from an unmounted volume succeeds, but leaves the objects.
+        await services.Identity.RequireAsync();
         await WriteAsync(
             segment,
             RemoteRecords.OfUpdate(segment with { State = SegmentState.DeleteFinished, EventMs = WallClockMs }, services.Self)
@@ -130,7 +134,9 @@ internal sealed class SegmentTransfers(TieringServices services)
     {
         var known = services.Catalog.Find(segment.Partition.Id)?.ById.GetValueOrDefault(segment.Id);
         Invariant.Check(known?.State != SegmentState.CopyFinished);
-        return services.Bucket.DeleteAsync(segment);
+        return services.Identity.IsVerified
+            ? services.Bucket.DeleteAsync(segment)
+            : throw new IOException($"{services.Bucket.Settings} is not verified");
     }
 
     /// <summary>Writes a metadata record and returns the segment's resulting state, or null if the segment is no longer listed.</summary>

@@ -18,7 +18,7 @@ namespace LogCluster.Tiering.Maintenance;
 /// </summary>
 internal sealed class TierMaintenance(RemoteLog remote)
 {
-    private volatile bool _hasTransferred;
+    private long _wantedEndOffset;
 
     public RemoteLog Remote => remote;
 
@@ -28,27 +28,28 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// <summary>The leader epoch during the last maintenance pass.</summary>
     public LeaderEpoch Epoch { get; private set; } = LeaderEpoch.None;
 
-    /// <summary>The earliest monotonic times of the next upload and the next deletion. A failure of one does not delay the other.</summary>
-    public (long CopyMs, long DeleteMs) RetryAt { get; set; }
-
     /// <summary>Remote segments to delete, oldest first, as of the last maintenance pass.</summary>
     public IReadOnlyList<RemoteSegment> Deletable { get; private set; } = [];
 
-    /// <summary>The running upload or deletion. The task never faults.</summary>
-    public Task Transfer { get; set; } = Task.CompletedTask;
+    public TransferSlot Upload { get; } = new();
 
-    /// <summary>Whether a transfer has completed since the last maintenance pass. The transfer sets it, from any thread.</summary>
-    public bool HasTransferred
+    public TransferSlot Deletion { get; } = new();
+
+    /// <summary>The running search for lost offsets. The task never faults.</summary>
+    public Task LossCheck { get; set; } = Task.CompletedTask;
+
+    /// <summary>The segment id of the last upload, which is not abandoned while it runs.</summary>
+    public Uuid UploadId { get; set; }
+
+    /// <summary>A follower that is low on disk space waits for the upload of the records below this offset. Thread-safe.</summary>
+    public long WantedEndOffset
     {
-        get => _hasTransferred;
-        set => _hasTransferred = value;
+        get => Volatile.Read(ref _wantedEndOffset);
+        set => Volatile.Write(ref _wantedEndOffset, value);
     }
 
     /// <summary>Whether the last upload failed.</summary>
     public bool HasCopyFailed { get; set; }
-
-    /// <summary>The start time of the last transfer, for round-robin scheduling of partitions.</summary>
-    public long TransferredMs { get; set; }
 
     private Partition Replica => remote.Replica;
 
@@ -182,11 +183,35 @@ internal sealed class TierMaintenance(RemoteLog remote)
         return segment =>
             segment.State switch
             {
-                SegmentState.CopyStarted => segment.SeenMs < abandonedBeforeMs,
+                SegmentState.CopyStarted => segment.SeenMs < abandonedBeforeMs && (segment.Id != UploadId || Upload.IsFree),
                 SegmentState.CopyFinished => !isTiered
                     || segment.EndOffset <= startOffset
                     || (!used.Contains(segment.Id) && IsExpired(segment, wallClockMs)),
                 _ => true,
             };
     }
+}
+
+/// <summary>The state of one partition's uploads, or of its deletions. Each kind runs one at a time, independently of the other.</summary>
+internal sealed class TransferSlot
+{
+    private volatile bool _hasFinished;
+
+    /// <summary>The running transfer. The task never faults.</summary>
+    public Task Running { get; set; } = Task.CompletedTask;
+
+    /// <summary>Whether a transfer has completed since the last maintenance pass. The transfer sets it, from any thread.</summary>
+    public bool HasFinished
+    {
+        get => _hasFinished;
+        set => _hasFinished = value;
+    }
+
+    public bool IsFree => Running.IsCompleted || HasFinished;
+
+    /// <summary>The monotonic start time of the last transfer, for round-robin scheduling of partitions.</summary>
+    public long StartedMs { get; set; }
+
+    /// <summary>The earliest monotonic time of the next transfer.</summary>
+    public long RetryAtMs { get; set; }
 }

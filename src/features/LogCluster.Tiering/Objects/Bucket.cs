@@ -1,3 +1,4 @@
+using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Waiting;
@@ -15,6 +16,9 @@ namespace LogCluster.Tiering.Objects;
 public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConfig config, TimeProvider time) : IDisposable
 {
     internal static readonly TimeSpan StallMax = TimeSpan.FromMinutes(1);
+
+    /// <summary>The timeout of a marker request. It is short, so that health checks report a hung store within seconds.</summary>
+    private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// The maximum size of a segment's indexes: six times the default limits of the offset index and the time index together.
@@ -79,6 +83,61 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         await CallAsync(BucketOperation.Delete, deadline => store.AbortPutsAsync(keys.Of(segment, SegmentKeys.Log), deadline.Token));
         foreach (var ending in new[] { SegmentKeys.Manifest, SegmentKeys.Indexes, SegmentKeys.Log })
             await CallAsync(BucketOperation.Delete, deadline => store.DeleteAsync(keys.Of(segment, ending), deadline.Token));
+    }
+
+    public Task PutMarkerAsync(string storeId)
+    {
+        ReadOnlyMemory<byte> rest = Encoding.UTF8.GetBytes(storeId);
+        return CallAsync(
+            BucketOperation.Copy,
+            deadline => store.PutAsync(Keys.MarkerOf(storeId), rest.Length, Fill, deadline.Token),
+            MarkerTimeout
+        );
+
+        ValueTask Fill(Memory<byte> next)
+        {
+            rest[..next.Length].CopyTo(next);
+            rest = rest[next.Length..];
+            return default;
+        }
+    }
+
+    public Task DeleteMarkerAsync(string storeId) =>
+        CallAsync(BucketOperation.Delete, deadline => store.DeleteAsync(Keys.MarkerOf(storeId), deadline.Token), MarkerTimeout);
+
+    public async Task<bool> HasMarkerAsync(string storeId)
+    {
+        var found = new byte[Encoding.UTF8.GetByteCount(storeId)];
+        return await TryReadStartAsync(Keys.MarkerOf(storeId), found) && Encoding.UTF8.GetString(found) == storeId;
+    }
+
+    /// <summary>Returns whether all three objects of a segment exist.</summary>
+    public async Task<bool> HasAsync(RemoteSegment segment)
+    {
+        var first = new byte[1];
+        return await TryReadStartAsync(Keys.Of(segment, SegmentKeys.Log), first)
+            && await TryReadStartAsync(Keys.Of(segment, SegmentKeys.Indexes), first)
+            && await TryReadStartAsync(Keys.Of(segment, SegmentKeys.Manifest), first);
+    }
+
+    /// <summary>Reads the first bytes of an object. Returns false, and counts no error, if the object does not exist.</summary>
+    private async Task<bool> TryReadStartAsync(string key, byte[] destination)
+    {
+        var exists = true;
+        await CallAsync(BucketOperation.Read, ReadStartAsync, MarkerTimeout);
+        return exists;
+
+        async Task ReadStartAsync(CancellationTokenSource deadline)
+        {
+            try
+            {
+                await store.ReadAsync(key, 0, destination, deadline.Token);
+            }
+            catch (FileNotFoundException)
+            {
+                exists = false;
+            }
+        }
     }
 
     /// <summary>Reads the manifest and the indexes of a segment, and checks them. The caller disposes the buffer.</summary>
@@ -146,9 +205,9 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         return count;
     }
 
-    private async Task CallAsync(BucketOperation operation, Func<CancellationTokenSource, Task> call)
+    private async Task CallAsync(BucketOperation operation, Func<CancellationTokenSource, Task> call, TimeSpan? timeout = null)
     {
-        using var deadline = new CancellationTokenSource(StallMax, time);
+        using var deadline = new CancellationTokenSource(timeout ?? StallMax, time);
         using var stopping = _stop.Token.Register(deadline.Cancel);
         try
         {
@@ -162,9 +221,9 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         catch (OperationCanceledException e)
         {
             Metrics?.OnFailed(operation);
-            throw new IOException($"{settings} has not answered for a minute", e);
+            throw new IOException($"{settings} has not answered for {(timeout ?? StallMax).TotalSeconds} seconds", e);
         }
-        catch (IOException)
+        catch
         {
             Metrics?.OnFailed(operation);
             throw;

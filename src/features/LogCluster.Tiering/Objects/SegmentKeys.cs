@@ -25,6 +25,12 @@ public sealed class SegmentKeys(string prefix, string? copyId)
     private const int TopicLengthMax = 232;
     private const int ShortTopicLength = 32;
 
+    /// <summary>Returns the key of a marker object. It contains the id, so clusters that share a prefix have separate markers.</summary>
+    public string MarkerOf(string storeId) => $"{prefix}logcluster-store-{storeId}";
+
+    /// <summary>Returns whether new segments of a topic get keys other than the plugin's defaults.</summary>
+    public bool OverridesKeysOf(string topic) => CopyPrefix is not null || topic.Length > TopicLengthMax;
+
     private string? CopyPrefix => string.IsNullOrEmpty(copyId) ? null : $"{prefix}copy-{copyId}/";
 
     /// <summary>Returns the custom metadata for a new segment, or null if it uses the default keys.</summary>

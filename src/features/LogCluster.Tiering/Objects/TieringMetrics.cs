@@ -10,7 +10,8 @@ public sealed class TieringMetrics
     private readonly Counter<long> _errors;
 
     /// <param name="led">The tiered partitions that this node leads.</param>
-    public TieringMetrics(Meter meter, Func<IEnumerable<RemoteStatus>> led)
+    /// <param name="isFailing">Returns whether this node has a broker-wide problem with its store.</param>
+    public TieringMetrics(Meter meter, Func<IEnumerable<RemoteStatus>> led, Func<bool> isFailing)
     {
         _transferred = meter.CreateCounter<long>("logcluster.remote.transferred", "By", "Bytes copied to the bucket, and read from it.");
         _errors = meter.CreateCounter<long>("logcluster.remote.errors", null, "Calls of the bucket that failed or timed out.");
@@ -33,6 +34,12 @@ public sealed class TieringMetrics
             () => led().Count(status => status.Problem is not null),
             null,
             "Partitions that this node leads whose copies, deletions or reads in the bucket fail, or whose copies fall behind."
+        );
+        meter.CreateObservableGauge(
+            "logcluster.remote.store.failing",
+            () => isFailing() ? 1 : 0,
+            null,
+            "1 if this node cannot verify its object store, or cannot delete the objects of a deleted topic."
         );
     }
 

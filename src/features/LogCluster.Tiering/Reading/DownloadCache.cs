@@ -11,7 +11,7 @@ namespace LogCluster.Tiering.Reading;
 /// <para>
 /// Readers never block: they get the result, or a monitor to await before they retry. One loop starts the downloads. It serves the user
 /// with the least memory first, and reserves memory in that user's share. A download always runs to completion, because the retry of a
-/// timed-out fetch needs it.
+/// timed-out fetch needs it. Each topic has its own limits for running downloads, so hung downloads delay no other topic.
 /// </para>
 /// <para>
 /// Eviction is LRU, but a piece is protected for one second unless its reader has passed its end. Otherwise too many readers would evict
@@ -22,6 +22,9 @@ namespace LogCluster.Tiering.Reading;
 public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimeProvider time, Action<Exception> failed)
 {
     private const int InUseMs = 1_000;
+
+    /// <summary>How many topics can run their maximum number of downloads at once. This bounds the open connections.</summary>
+    private const int BusyTopicsMax = 8;
 
     /// <summary>How long a download failure is cached before a reader triggers a retry.</summary>
     private const int FaultMs = 1_000;
@@ -40,7 +43,20 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     private readonly LinkedList<Entry> _ended = [];
 
     private readonly AsyncSignal _wakes = new(time);
-    private int _runningCount;
+    private readonly List<Entry> _running = [];
+
+    /// <summary>The number of entries of each partition that has any.</summary>
+    private readonly Dictionary<TopicIdPartition, int> _partitions = [];
+
+    /// <summary>The read-ahead limit of one partition, in pieces: an equal share of half the budget.</summary>
+    public int ReadAheadPiecesMax
+    {
+        get
+        {
+            lock (_lock)
+                return (int)(budget.LimitBytes / 2 / PieceBytes / Math.Max(1, _partitions.Count));
+        }
+    }
 
     /// <summary>The size of one download, unless a batch is larger. A small budget has room for at least 16.</summary>
     public int PieceBytes => (int)Math.Min(PieceBytesMax, budget.LimitBytes / 16);
@@ -50,6 +66,20 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     /// </summary>
     private static int PieceBytesMax => Knob.Of(1 << 20);
 
+    /// <summary>Returns whether a download is scheduled, running or cached.</summary>
+    public bool Contains(DownloadKey key)
+    {
+        lock (_lock)
+            return _entries.ContainsKey(key);
+    }
+
+    /// <summary>Returns a cached outline, or null. Schedules nothing.</summary>
+    public SegmentOutline? PeekOutline(DownloadKey key)
+    {
+        lock (_lock)
+            return _entries.GetValueOrDefault(key)?.Value as SegmentOutline;
+    }
+
     /// <summary>Returns the cached download, or schedules it on a miss. The caller disposes the result.</summary>
     /// <param name="isPrefetch">
     /// Whether this is a prefetch, which starts only if no other download waits, and evicts only what a reader has passed.
@@ -57,6 +87,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     public Lookup Find(Download download, Principal? user, bool isPrefetch = false)
     {
         Entry? entry;
+        var miss = MissKind.NotStarted;
         lock (_lock)
         {
             var monotonicMs = time.MonotonicMs();
@@ -69,6 +100,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
                 var lookup = Use(entry, monotonicMs, isPrefetch);
                 if (!becomesUrgent)
                     return lookup;
+                miss = _running.Contains(entry) ? MissKind.LatePrefetch : miss;
             }
             else if (_wakes.IsClosed)
             {
@@ -79,11 +111,12 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
                 entry = new(this, download, budget.ShareOf(user ?? OwnWork), new(time)) { UsedMs = monotonicMs, IsPrefetch = isPrefetch };
                 _entries.Add(download.Key, entry);
                 _waiting.Add(entry);
+                _partitions[download.Partition] = _partitions.GetValueOrDefault(download.Partition) + 1;
             }
         }
 
         Wake();
-        return new(null, entry.Ended, null);
+        return new(null, entry.Ended, null, miss);
     }
 
     private Lookup Use(Entry entry, long monotonicMs, bool isPrefetch)
@@ -134,7 +167,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
                 Remove(idle);
             var started = new List<Entry>();
             var refused = new HashSet<MemoryBudget>();
-            while (_runningCount < config.Current.RemoteLogReaderThreads && NextWaiting(refused) is { } next)
+            while (_running.Count / BusyTopicsMax < config.Current.RemoteLogReaderThreads && NextWaiting(refused) is { } next)
             {
                 if (!TryReserve(next, monotonicMs))
                 {
@@ -143,7 +176,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
                 }
 
                 _waiting.Remove(next);
-                _runningCount++;
+                _running.Add(next);
                 started.Add(next);
             }
 
@@ -157,10 +190,29 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 
     private Entry? NextWaiting(HashSet<MemoryBudget> refused)
     {
-        var hasReader = _waiting.Exists(entry => !entry.IsPrefetch);
-        return _waiting
+        var busy = FindBusyTopics();
+        var eligible = _waiting.FindAll(entry => !busy.Contains(entry.Download.Partition.TopicId));
+        var hasReader = eligible.Exists(entry => !entry.IsPrefetch);
+        return eligible
             .Where(entry => entry.IsPrefetch != hasReader && !refused.Contains(entry.Memory.Budget))
             .MinBy(entry => entry.Memory.Budget.UsedBytes);
+    }
+
+    /// <summary>Returns the topics that run their maximum number of downloads, or hold half the memory that other topics leave.</summary>
+    private HashSet<Uuid> FindBusyTopics()
+    {
+        var unreservedBytes = budget.LimitBytes - _running.Sum(entry => entry.Memory.Bytes);
+        return
+        [
+            .. _running
+                .GroupBy(
+                    entry => entry.Download.Partition.TopicId,
+                    entry => entry.Memory.Bytes,
+                    (topic, sizes) => (Id: topic, Count: sizes.Count(), Bytes: sizes.Sum())
+                )
+                .Where(topic => topic.Count >= config.Current.RemoteLogReaderThreads || topic.Bytes >= unreservedBytes)
+                .Select(topic => topic.Id),
+        ];
     }
 
     private bool TryReserve(Entry entry, long monotonicMs)
@@ -212,7 +264,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 
         lock (_lock)
         {
-            _runningCount--;
+            _running.Remove(entry);
             (entry.Value, entry.Fault, entry.UsedMs) = (value, fault, time.MonotonicMs());
             entry.EndedMs = entry.UsedMs;
             entry.Memory.Set(value?.SizeBytes ?? 0);
@@ -229,6 +281,8 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     {
         Invariant.Check(_lock.IsHeldByCurrentThread && entry.PinCount == 0);
         _entries.Remove(entry.Download.Key);
+        if (--_partitions[entry.Download.Partition] == 0)
+            _partitions.Remove(entry.Download.Partition);
         if (entry.Place is { } place)
             _ended.Remove(place);
         else
@@ -283,11 +337,12 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 }
 
 /// <summary>The cache key of a download: a segment and a piece index. Index -1 is the outline, and -2 the replica start state.</summary>
-public readonly record struct DownloadKey(Uuid Segment, int Piece);
+/// <param name="Count">The number of consecutive pieces that the download contains.</param>
+public readonly record struct DownloadKey(Uuid Segment, int Piece, int Count = 1);
 
 /// <param name="ReservedBytes">The memory that it needs while it runs.</param>
 /// <param name="Run">Throws <see cref="IOException"/>, or <see cref="InvalidDataException"/> for a damaged object.</param>
-public sealed record Download(DownloadKey Key, long ReservedBytes, Func<Task<IDownloaded>> Run);
+public sealed record Download(DownloadKey Key, TopicIdPartition Partition, long ReservedBytes, Func<Task<IDownloaded>> Run);
 
 /// <summary>The result of a <see cref="Download"/>. The cache disposes it.</summary>
 public interface IDownloaded : IDisposable
@@ -306,7 +361,19 @@ public interface IPin : IDisposable
 
 /// <summary>The result of <see cref="DownloadCache.Find"/>: at most one of a pin, a monitor and a failure.</summary>
 /// <param name="Loading">Reaches 1 when the caller should retry.</param>
-public readonly record struct Lookup(IPin? Pin, OffsetMonitor? Loading, Exception? Fault) : IDisposable
+public readonly record struct Lookup(IPin? Pin, OffsetMonitor? Loading, Exception? Fault, MissKind Miss = MissKind.None) : IDisposable
 {
     public void Dispose() => Pin?.Dispose();
+}
+
+/// <summary>Why a reader has to wait. Only the first lookup of a download reports it.</summary>
+public enum MissKind
+{
+    None,
+
+    /// <summary>The download was not prefetched, was evicted, or had no room to start.</summary>
+    NotStarted,
+
+    /// <summary>The prefetch is still running, so a larger read-ahead window would have avoided the wait.</summary>
+    LatePrefetch,
 }

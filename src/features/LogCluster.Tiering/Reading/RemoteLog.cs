@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
@@ -17,6 +16,8 @@ namespace LogCluster.Tiering.Reading;
 /// </summary>
 public sealed class RemoteLog : IRemoteLog
 {
+    private static readonly TimeSpan QuotaPollInterval = TimeSpan.FromMilliseconds(250);
+
     private readonly TieringServices _services;
     private readonly SegmentReader _reader;
 
@@ -29,6 +30,7 @@ public sealed class RemoteLog : IRemoteLog
     private volatile SegmentChain? _chain;
     private volatile UploadTrend _trend = new();
     private long _readFailedMs;
+    private volatile RemoteSegment? _failedSegment;
 
     /// <summary>
     /// The monotonic time until which the log counts as unreadable. It covers the retry of a failed download, even one that hangs.
@@ -41,11 +43,16 @@ public sealed class RemoteLog : IRemoteLog
         Name = new(replica.TopicPartition.Topic, new(replica.TopicId, replica.TopicPartition.Partition));
         _known = new(services.Time);
         _reader = new(services.Bucket, services.Cache, OnDownloaded);
+        Lost = new(Name, () => replica.Log, services);
     }
 
     public Partition Replica { get; }
 
     public RemotePartition Name { get; }
+
+    internal LostRecords Lost { get; }
+
+    public bool IsStoreVerified => _services.Identity.IsVerified;
 
     public bool IsUnreadable => _services.Time.MonotonicMs() < Volatile.Read(ref _unreadableUntilMs);
 
@@ -57,19 +64,28 @@ public sealed class RemoteLog : IRemoteLog
             var remoteBytes = _chain?.Within(view.LogStartOffset, long.MaxValue).Sum(extent => extent.SizeBytes) ?? 0;
             var pendingBytes = Replica.Log.Config.Tier is { IsCopyDisabled: false } ? view.SealedBytesFrom(copiedEnd) : 0;
             var trend = _trend;
-            var ofCopies = _problems[(int)BucketOperation.Copy]
+            var ofCopies = _services.Identity.Problem
+                ?? _problems[(int)BucketOperation.Copy]
                 ?? (trend.IsFallingBehind && Replica.IsLeader ? "the copies are slower than the producers" : null);
-            return new(remoteBytes, pendingBytes, ofCopies ?? Array.Find(_problems, problem => problem is not null))
+            return new(remoteBytes, pendingBytes, Lost.Problem ?? ofCopies ?? Array.Find(_problems, problem => problem is not null))
             {
                 UncopiedBytes = Replica.Log.Tier.UncopiedBytes,
                 UncopiedBytesPerSecond = trend.BytesPerSecond,
                 IsCopyBehind = ofCopies is not null,
+                LostEndOffset = Lost.EndOffset,
+                // Only LogCluster records checksums. The plugin can read the custom metadata that it wrote itself.
+                HasCustomKeys =
+                    _services.Bucket.Keys.OverridesKeysOf(Name.Topic)
+                    || _chain?.Extents.Any(extent => extent.Segment is { Checksum: not null, CustomMetadata: not null }) == true,
             };
         }
     }
 
     private void OnDownloaded(RemoteSegment segment, Exception? fault)
     {
+        if (fault is FileNotFoundException)
+            Lost.OnMissing(segment);
+        _failedSegment = fault is null ? null : segment;
         var untilMs = _services.Time.MonotonicMs() + (2 * (long)Bucket.StallMax.TotalMilliseconds);
         Volatile.Write(ref _unreadableUntilMs, fault is null ? long.MinValue : untilMs);
         Report(
@@ -96,6 +112,8 @@ public sealed class RemoteLog : IRemoteLog
     {
         var monotonicMs = _services.Time.MonotonicMs();
         _trend = _trend.After(monotonicMs, Replica.Log.Tier.UncopiedBytes, hasCopyDue, windowMs);
+        if (_failedSegment is { } failed && failed.EndOffset <= Replica.Log.LogStartOffset)
+            OnDownloaded(failed, fault: null);
         if (monotonicMs - Volatile.Read(ref _readFailedMs) >= windowMs)
             Report(BucketOperation.Read, problem: null);
     }
@@ -116,16 +134,16 @@ public sealed class RemoteLog : IRemoteLog
             : _chain = new(segments, history, _services.Failpoints);
     }
 
-    private SegmentChain? Chain => _known.Current > 0 ? ChainOf(Replica.Log.LeaderEpochs.Entries) : null;
+    internal SegmentChain? Chain => _known.Current > 0 ? ChainOf(Replica.Log.LeaderEpochs.Entries) : null;
 
     public ReadResult Read(LogView view, in LogRead read)
     {
         if (Chain is not { } chain)
             return ReadResult.Pending(_known.Current > 0 ? null : _known);
-        var extents = chain.Within(read.Offset, view.LocalStartOffset).Take(2).ToList();
-        if (extents is not [var extent, ..] || extent.FromOffset > read.Offset)
+        var extents = chain.Within(read.Offset, view.LocalStartOffset);
+        if (extents.FirstOrDefault() is not { } extent || extent.FromOffset > read.Offset)
             return ReadResult.Failed(OnGap(read.Offset) ? ErrorCode.KafkaStorageError : ErrorCode.OffsetOutOfRange);
-        var result = _reader.Read(extent, extents.ElementAtOrDefault(1)?.Segment, read);
+        var result = _reader.Read(extent, extents.Skip(1), read);
         if (result.Slice is null || !read.CommittedOnly || result.AbortedTransactions is not null)
             return result;
         try
@@ -188,31 +206,39 @@ public sealed class RemoteLog : IRemoteLog
         return LogTier.TryCollectAborted(view, read.Offset, endOffset, found) ? null : ReadResult.Pending(_known);
     }
 
-    public async Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, Principal? user, CancellationToken cancellation)
+    public async Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, LookupClient? user, CancellationToken cancellation)
     {
         foreach (var extent in await ExtentsAsync(view, cancellation))
         {
-            if (
-                extent.Segment.MaxTimestampMs >= timestampMs
-                && await _reader.FindByTimestampAsync(extent, timestampMs, user, cancellation) is { } found
-            )
+            if (extent.Segment.MaxTimestampMs < timestampMs)
+                continue;
+            await AwaitQuotaAsync(user, cancellation);
+            if (await _reader.FindByTimestampAsync(extent, timestampMs, user, cancellation) is { } found)
                 return found;
         }
 
         return null;
     }
 
-    public async Task<long> FindMaxTimestampAsync(LogView view, long timestampMsMin, Principal? user, CancellationToken cancellation)
+    public async Task<long> FindMaxTimestampAsync(LogView view, long timestampMsMin, LookupClient? user, CancellationToken cancellation)
     {
         var largestMs = -1L;
         foreach (var extent in (await ExtentsAsync(view, cancellation)).OrderByDescending(extent => extent.Segment.MaxTimestampMs))
         {
             if (extent.Segment.MaxTimestampMs < timestampMsMin || extent.Segment.MaxTimestampMs <= largestMs)
                 break;
+            await AwaitQuotaAsync(user, cancellation);
             largestMs = Math.Max(largestMs, await _reader.FindMaxTimestampAsync(extent, user, cancellation));
         }
 
         return largestMs;
+    }
+
+    /// <summary>Waits while a client is above its fetch quota. Muting its connection is not enough, because it can open another.</summary>
+    private async Task AwaitQuotaAsync(LookupClient? user, CancellationToken cancellation)
+    {
+        while (user?.IsThrottled() == true && !Replica.IsClosed)
+            await Task.Delay(QuotaPollInterval, _services.Time, cancellation);
     }
 
     /// <summary>
@@ -246,10 +272,16 @@ public sealed class RemoteLog : IRemoteLog
         return endOffset;
     }
 
-    public async Task<ReplicaStart?> FindStartAsync(long offsetMin, bool prefersLatest, Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch)
+    public async Task<ReplicaStart?> FindStartAsync(
+        long offsetMin,
+        bool prefersLatest,
+        bool isRequired,
+        Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch
+    )
     {
         var segments = await _services.Catalog.RefreshAsync(Name.Id);
         var ends = new Dictionary<LeaderEpoch, OffsetAndEpoch>();
+        RemoteSegment? lost = null;
         var candidates = segments.ById.Values.Where(segment => _services.Failpoints.Counts(segment) && segment.EndOffset >= offsetMin);
         foreach (var segment in candidates.OrderBy(segment => prefersLatest ? -segment.EndOffset : segment.EndOffset))
         {
@@ -257,11 +289,28 @@ public sealed class RemoteLog : IRemoteLog
             var epoch = segment.EpochAt(segment.EndOffset - 1);
             if (!ends.TryGetValue(epoch, out var end))
                 ends[epoch] = end = await endOfEpoch(epoch);
-            if (end.Epoch == epoch && end.Offset >= segment.EndOffset)
+            if (end.Epoch != epoch || end.Offset < segment.EndOffset)
+                continue;
+            try
+            {
                 return await _reader.LoadStartAsync(segment);
+            }
+            catch (IOException e) when (isRequired && e.InnerException is FileNotFoundException)
+            {
+                await _services.Identity.RequireAsync();
+                lost = segment.StartOffset < offsetMin ? segment : lost;
+            }
         }
 
-        return null;
+        if (lost is null)
+            return null;
+
+        // Maintenance restores the earlier epochs from the segment metadata.
+        _services.Logger.LogTieringFailed(
+            Name,
+            $"this replica starts at offset {offsetMin} without producer state, whose objects are lost"
+        );
+        return new(offsetMin, [.. lost.Epochs.Where(entry => entry.StartOffset < offsetMin)], []);
     }
 }
 
@@ -269,6 +318,7 @@ public sealed class RemoteLog : IRemoteLog
 public sealed record TieringServices(
     NodeId Self,
     Bucket Bucket,
+    StoreIdentity Identity,
     SegmentCatalog Catalog,
     DownloadCache Cache,
     TieringFailpoints Failpoints,

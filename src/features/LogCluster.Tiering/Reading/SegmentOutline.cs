@@ -53,9 +53,9 @@ public sealed class SegmentOutline : IDownloaded
     /// <summary>Returns the first piece that may contain a record at or after the timestamp.</summary>
     public int PieceForTimestamp(long timestampMs) => Math.Max(0, _cuts.FindLastIndex(cut => cut.LargestTimestampMs < timestampMs));
 
-    /// <summary>Returns the byte range of a piece in the segment file.</summary>
-    public (int Position, int Length) RangeOf(int piece) =>
-        (_cuts[piece].Position, (piece + 1 < PieceCount ? _cuts[piece + 1].Position : _segment.SizeBytes) - _cuts[piece].Position);
+    /// <summary>Returns the byte range of consecutive pieces in the segment file.</summary>
+    public (int Position, int Length) RangeOf(int piece, int count = 1) =>
+        (_cuts[piece].Position, (piece + count < PieceCount ? _cuts[piece + count].Position : _segment.SizeBytes) - _cuts[piece].Position);
 
     /// <summary>
     /// Checks the bytes of a piece, and returns the offset after them. No checksum covers the base offset and the leader epoch of a batch,

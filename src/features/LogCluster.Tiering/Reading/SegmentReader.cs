@@ -24,8 +24,17 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
 
     private const int OutlinePiece = -1;
 
-    /// <summary>The number of pieces to prefetch. Overlapping downloads hide the first-byte latency.</summary>
-    private const int PrefetchCount = 4;
+    /// <summary>The initial read-ahead window, in pieces.</summary>
+    private const int WindowMin = 4;
+
+    /// <summary>The largest window. 64 MiB sustain 640 MB/s at a latency of 100 ms.</summary>
+    private const int WindowMax = 64;
+
+    /// <summary>A large window downloads this many pieces per request, which reduces CPU usage and request charges.</summary>
+    private const int GroupPieces = 4;
+
+    /// <summary>The read-ahead window, in pieces. It is a heuristic, so concurrent readers may overwrite each other's updates.</summary>
+    private volatile int _window = WindowMin;
 
     /// <summary>Converts a cache miss to a pending or failed read result.</summary>
     public static ReadResult ResultOf(in Lookup missing) =>
@@ -50,14 +59,33 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     /// Reads from one piece and prefetches the following pieces. If the extent has no more batches, the result is empty and its next offset
     /// is the extent's end. The aborted transaction list is empty if no batch is transactional, and null otherwise.
     /// </summary>
-    /// <param name="next">The next remote segment; null if the local log follows.</param>
-    public ReadResult Read(Extent extent, RemoteSegment? next, in LogRead read)
+    /// <param name="following">The later extents, up to the local start offset.</param>
+    public ReadResult Read(Extent extent, IEnumerable<Extent> following, in LogRead read)
     {
         if (FindOutline(extent.Segment, read.User, out var missing) is not { } outline)
-            return ResultOf(missing);
-        for (var index = outline.PieceFor(read.Offset); index < outline.PieceCount; index++)
         {
-            var lookup = cache.Find(PieceOf(extent.Segment, outline, index), read.User);
+            Adapt(missing.Miss);
+            return ResultOf(missing);
+        }
+
+        for (var index = outline.PieceFor(read.Offset); index < outline.PieceCount; )
+        {
+            var group = GroupOf(extent.Segment, outline, index);
+            var key = cache.Contains(group) ? group : new(extent.Segment.Id, index);
+            var skippedBytes = outline.RangeOf(index).Position - outline.RangeOf(key.Piece).Position;
+            var lookup = cache.Find(PiecesOf(extent.Segment, outline, key), read.User);
+            index = key.Piece + key.Count;
+
+            // The first piece of a segment cannot be prefetched before its outline arrives, so that miss is no reason to shrink.
+            if (key.Piece > 0 || lookup.Miss == MissKind.LatePrefetch)
+                Adapt(lookup.Miss);
+
+            // A reader that wants one batch, such as the search for the age of a backlog, will not continue.
+            if (
+                read.MaxBytes > RecordBatchLayout.HeaderSizeBytes
+                && (lookup.Pin is not null || (_window > WindowMin && lookup.Fault is null))
+            )
+                Prefetch(extent.Segment, outline, index, following, read.User);
             if (lookup.Pin is not { Value: Piece piece } pin)
                 return ResultOf(lookup);
             if (read.Offset >= piece.NextOffset)
@@ -67,28 +95,68 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
                 continue;
             }
 
-            // A reader that wants one batch, such as the search for the age of a backlog, will not go on.
-            if (read.MaxBytes > RecordBatchLayout.HeaderSizeBytes)
-                Prefetch(extent.Segment, outline, index + 1, next, read.User);
-            return Slice(pin, piece, extent.EndOffset, read);
+            return Slice(pin, piece, skippedBytes, extent.EndOffset, read);
         }
 
         return ReadResult.Empty(extent.EndOffset);
     }
 
-    private void Prefetch(RemoteSegment segment, SegmentOutline outline, int index, RemoteSegment? next, Principal? user)
+    /// <summary>Grows the window when a reader catches up with it, and shrinks it after a seek or under memory pressure.</summary>
+    private void Adapt(MissKind miss)
     {
-        for (var ahead = index; ahead < Math.Min(index + PrefetchCount, outline.PieceCount); ahead++)
-            cache.Find(PieceOf(segment, outline, ahead), user, isPrefetch: true);
-        if (index + PrefetchCount > outline.PieceCount && next is not null)
+        if (miss != MissKind.None)
+            _window = Math.Clamp(miss == MissKind.LatePrefetch ? _window * GroupPieces : _window / GroupPieces, WindowMin, WindowMax);
+    }
+
+    /// <summary>Schedules the downloads of the read-ahead window, which may span several segments.</summary>
+    private void Prefetch(RemoteSegment segment, SegmentOutline outline, int index, IEnumerable<Extent> following, Principal? user)
+    {
+        var window = Math.Max(WindowMin, Math.Min(_window, cache.ReadAheadPiecesMax));
+        var left = window;
+        PrefetchPieces(segment, outline, index);
+        foreach (var (next, fromOffset, _) in following.TakeWhile(_ => left > 0))
+        {
+            if (cache.PeekOutline(new(next.Id, OutlinePiece)) is { } known)
+            {
+                PrefetchPieces(next, known, known.PieceFor(fromOffset));
+                continue;
+            }
+
             cache.Find(OutlineOf(next), user, isPrefetch: true);
+            left -= 1 + (next.SizeBytes / cache.PieceBytes);
+        }
+
+        void PrefetchPieces(RemoteSegment owner, SegmentOutline pieces, int at)
+        {
+            while (left > 0 && at < pieces.PieceCount)
+            {
+                var (key, group) = (new DownloadKey(owner.Id, at), GroupOf(owner, pieces, at));
+                var startsGroup =
+                    window >= 4 * GroupPieces
+                    && at == group.Piece
+                    && pieces.RangeOf(at, group.Count).Length <= GroupPieces * cache.PieceBytes;
+                if (cache.Contains(group) || (startsGroup && !cache.Contains(key)))
+                    key = group;
+                if (!cache.Contains(key))
+                    cache.Find(PiecesOf(owner, pieces, key), user, isPrefetch: true);
+                left -= Math.Max(key.Count, pieces.RangeOf(key.Piece, key.Count).Length / cache.PieceBytes);
+                at = key.Piece + key.Count;
+            }
+        }
+    }
+
+    /// <summary>Returns the key of the aligned group of pieces that contains a piece.</summary>
+    private static DownloadKey GroupOf(RemoteSegment segment, SegmentOutline outline, int index)
+    {
+        var first = index - (index % GroupPieces);
+        return new(segment.Id, first, Math.Min(GroupPieces, outline.PieceCount - first));
     }
 
     /// <summary>Returns the batches of a piece that satisfy the read. Takes ownership of the pin.</summary>
-    private static ReadResult Slice(IPin pin, Piece piece, long endOffset, in LogRead read)
+    private static ReadResult Slice(IPin pin, Piece piece, int skippedBytes, long endOffset, in LogRead read)
     {
-        var (from, to, nextOffset, hasTransaction) = (0, 0, read.Offset, false);
-        foreach (var batch in new RecordBatchEnumerator(piece.Bytes.Span))
+        var (from, to, nextOffset, hasTransaction) = (skippedBytes, skippedBytes, read.Offset, false);
+        foreach (var batch in new RecordBatchEnumerator(piece.Bytes.Span[skippedBytes..]))
         {
             var header = batch.Header;
             if (header.NextOffset <= read.Offset)
@@ -114,13 +182,18 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     }
 
     /// <summary>Returns the extent's first record at or after the timestamp, or null. Throws <see cref="IOException"/>.</summary>
-    public async Task<FoundRecord?> FindByTimestampAsync(Extent extent, long timestampMs, Principal? user, CancellationToken cancellation)
+    public async Task<FoundRecord?> FindByTimestampAsync(
+        Extent extent,
+        long timestampMs,
+        LookupClient? user,
+        CancellationToken cancellation
+    )
     {
         var outline = await LoadOutlineAsync(extent.Segment, user, cancellation);
         var first = Math.Max(outline.PieceForTimestamp(timestampMs), outline.PieceFor(extent.FromOffset));
         for (var index = first; index < outline.PieceCount; index++)
         {
-            using var pin = await LoadAsync(PieceOf(extent.Segment, outline, index), user, cancellation);
+            using var pin = await LoadPieceAsync(extent.Segment, outline, index, user, cancellation);
             var piece = (Piece)pin.Value!;
             pin.IsPassed = true;
             var found = Search(piece.Bytes.Span, extent.FromOffset, timestampMs);
@@ -146,7 +219,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     /// Returns the largest timestamp in an extent, or -1. Scans the whole extent if the segment's maximum lies outside it, as after
     /// DeleteRecords. Throws <see cref="IOException"/>.
     /// </summary>
-    public async Task<long> FindMaxTimestampAsync(Extent extent, Principal? user, CancellationToken cancellation)
+    public async Task<long> FindMaxTimestampAsync(Extent extent, LookupClient? user, CancellationToken cancellation)
     {
         var segment = extent.Segment;
         var isWhole = extent.FromOffset == segment.StartOffset && extent.EndOffset == segment.EndOffset;
@@ -156,7 +229,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
         var (largestMs, nextOffset) = (-1L, extent.FromOffset);
         for (var index = outline.PieceFor(nextOffset); index < outline.PieceCount && nextOffset < extent.EndOffset; index++)
         {
-            using var pin = await LoadAsync(PieceOf(segment, outline, index), user, cancellation);
+            using var pin = await LoadPieceAsync(segment, outline, index, user, cancellation);
             var piece = (Piece)pin.Value!;
             pin.IsPassed = true;
             nextOffset = piece.NextOffset;
@@ -190,18 +263,33 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
         }
     }
 
-    private async Task<SegmentOutline> LoadOutlineAsync(RemoteSegment segment, Principal? user, CancellationToken cancellation)
+    private async Task<SegmentOutline> LoadOutlineAsync(RemoteSegment segment, LookupClient? user, CancellationToken cancellation)
     {
+        if (!cache.Contains(new(segment.Id, OutlinePiece)))
+            user?.Charge(segment.SizeBytes / BytesPerIndexByte);
         using var pin = await LoadAsync(OutlineOf(segment), user, cancellation);
         return (SegmentOutline)pin.Value!;
     }
 
-    private async Task<IPin> LoadAsync(Download download, Principal? user, CancellationToken cancellation)
+    private Task<IPin> LoadPieceAsync(
+        RemoteSegment segment,
+        SegmentOutline outline,
+        int index,
+        LookupClient? user,
+        CancellationToken cancellation
+    )
+    {
+        if (!cache.Contains(new(segment.Id, index)))
+            user?.Charge(outline.RangeOf(index).Length);
+        return LoadAsync(PiecesOf(segment, outline, new(segment.Id, index)), user, cancellation);
+    }
+
+    private async Task<IPin> LoadAsync(Download download, LookupClient? user, CancellationToken cancellation)
     {
         while (true)
         {
             cancellation.ThrowIfCancellationRequested();
-            var lookup = cache.Find(download, user);
+            var lookup = cache.Find(download, user?.Principal);
             if (lookup.Pin is { } pin)
                 return pin;
             if (lookup.Fault is { } fault)
@@ -211,25 +299,28 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     }
 
     private Download OutlineOf(RemoteSegment segment) =>
-        new(new(segment.Id, OutlinePiece), SegmentManifest.SizeBytesMax + (segment.SizeBytes / BytesPerIndexByte), () =>
-            ReportAsync(segment, async () =>
-            {
-                var (manifest, indexes) = await bucket.ReadIndexesAsync(segment);
-                using var _ = indexes;
-                // A compressed chunk can only be downloaded as a whole.
-                var pieceBytes = Math.Max(cache.PieceBytes, manifest.CompressedPositions is null ? 0 : manifest.ChunkSize);
-                return new SegmentOutline(segment, manifest, indexes.Span, pieceBytes);
-            })
+        new(
+            new(segment.Id, OutlinePiece),
+            segment.Partition.Id,
+            SegmentManifest.SizeBytesMax + (segment.SizeBytes / BytesPerIndexByte),
+            () => ReportAsync(segment, async () =>
+                {
+                    var (manifest, indexes) = await bucket.ReadIndexesAsync(segment);
+                    using var _ = indexes;
+                    // A compressed chunk can only be downloaded as a whole.
+                    var pieceBytes = Math.Max(cache.PieceBytes, manifest.CompressedPositions is null ? 0 : manifest.ChunkSize);
+                    return new SegmentOutline(segment, manifest, indexes.Span, pieceBytes);
+                })
         );
 
-    private Download PieceOf(RemoteSegment segment, SegmentOutline outline, int index)
+    private Download PiecesOf(RemoteSegment segment, SegmentOutline outline, DownloadKey key)
     {
-        var (position, length) = outline.RangeOf(index);
+        var (position, length) = outline.RangeOf(key.Piece, key.Count);
         var unpackingBytes = outline.Manifest.CompressedPositions is null
             ? 0
             : 2L * Math.Min(outline.Manifest.ChunkSize, segment.SizeBytes);
         var isTooLarge = length + unpackingBytes > PieceBytesMax;
-        return new(new(segment.Id, index), isTooLarge ? 0 : length + unpackingBytes, () => ReportAsync(segment, RunAsync));
+        return new(key, segment.Partition.Id, isTooLarge ? 0 : length + unpackingBytes, () => ReportAsync(segment, RunAsync));
 
         async Task<IDownloaded> RunAsync()
         {
@@ -239,7 +330,14 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             try
             {
                 await bucket.ReadLogAsync(segment, outline.Manifest, position, bytes.Memory);
-                return new Piece(bytes, outline.Check(index, bytes.Span));
+                var nextOffset = 0L;
+                for (var index = key.Piece; index < key.Piece + key.Count; index++)
+                {
+                    var range = outline.RangeOf(index);
+                    nextOffset = outline.Check(index, bytes.Span.Slice(range.Position - position, range.Length));
+                }
+
+                return new Piece(bytes, nextOffset);
             }
             catch
             {
@@ -257,7 +355,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             downloaded(segment, null);
             return value;
         }
-        catch (Exception e) when (e is IOException or InvalidDataException)
+        catch (Exception e)
         {
             downloaded(segment, e);
             throw;

@@ -41,6 +41,15 @@ public sealed class SegmentCatalog(
     public async Task<IEnumerable<PartitionSegments>> RefreshShardAsync(int index) =>
         (await RefreshAsync(ShardAt(await TopicAsync(), index))).Values;
 
+    /// <summary>Refreshes the whole metadata topic, and returns the segments of every partition.</summary>
+    public async Task<List<PartitionSegments>> RefreshAllAsync()
+    {
+        var all = new List<PartitionSegments>();
+        foreach (var index in Topic?.Partitions.Keys ?? [])
+            all.AddRange(await RefreshShardAsync(index));
+        return all;
+    }
+
     /// <summary>
     /// Appends a metadata record and returns the partition's updated segments. Throws <see cref="IOException"/>, in which case the record
     /// may still have been appended.

@@ -59,6 +59,10 @@ public static class RpcCalls
     public static RpcCall<LinkFrameRequest, LinkFrameResponse> SendLinkFrame { get; } =
         new(RpcId.SendLinkFrame, ClusterAction, SocketLimitBytes, 3, Idempotent);
 
+    // Tiered storage, from a follower to its leader.
+    public static RpcCall<UploadEarlyRequest, EmptyMessage> UploadEarly { get; } =
+        new(RpcId.UploadEarly, ClusterAction, BulkBytes, StepSeconds, Idempotent);
+
     // Backup operations, from a tool to the backup coordinator.
     public static RpcCall<BackupRequest, BackupResponse> DescribeBackup { get; } =
         new(RpcId.DescribeBackup, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);

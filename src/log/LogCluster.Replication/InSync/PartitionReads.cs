@@ -187,7 +187,7 @@ public sealed class PartitionReads
         long timestamp,
         bool readCommitted,
         bool forReplica,
-        Principal? user = null,
+        LookupClient? user = null,
         CancellationToken cancellation = default
     )
     {

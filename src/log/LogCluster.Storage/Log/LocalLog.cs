@@ -60,6 +60,13 @@ internal sealed class LocalLog
         set => Volatile.Write(ref _compactedOffset, value ?? -1);
     }
 
+    /// <inheritdoc cref="LogTier.Remote"/>
+    public IRemoteLog? Remote
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <inheritdoc cref="LogTier.CopiedEndOffset"/>
     public long CopiedEndOffset
     {

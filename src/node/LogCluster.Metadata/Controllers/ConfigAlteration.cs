@@ -7,6 +7,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -55,7 +56,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             foreach (var config in requested.Configs)
                 values[config.Name] = config.Value!;
             var resource = new ConfigResource(requested.ResourceType, requested.ResourceName);
-            KeepCopyId(image.ConfigsOf(resource), values);
+            KeepTieringIds(image.ConfigsOf(resource), values);
             BackupKeys.Keep(image.ConfigsOf(resource), values);
             var fault = requested.Configs.Find(config => config.Value is null) is { } missing
                 ? new Fault(ErrorCode.InvalidRequest, $"Null value not supported for : {Excerpt.Of(missing.Name)}")
@@ -146,13 +147,24 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
     }
 
     /// <summary>
-    /// Preserves the copy id, although AlterConfigs removes all keys that it does not name. Without the id, a restored cluster would delete
-    /// the remote segments of its source.
+    /// Preserves the store id and the copy id, although AlterConfigs removes all keys that it does not name. Without the copy id, a
+    /// restored cluster would delete the remote segments of its source.
     /// </summary>
-    private static void KeepCopyId(ImmutableSortedDictionary<string, string> old, SortedDictionary<string, string> values)
+    private static void KeepTieringIds(ImmutableSortedDictionary<string, string> old, SortedDictionary<string, string> values)
     {
         if (old.TryGetValue(MetadataImageRecords.CopyIdKey, out var id))
             values.TryAdd(MetadataImageRecords.CopyIdKey, id);
+        if (old.TryGetValue(StoreIdSetting.Key, out var storeId))
+            values.TryAdd(StoreIdSetting.Key, storeId);
+    }
+
+    /// <summary>Rejects a second store id, so that the first broker wins when several adopt their stores at once.</summary>
+    private Fault? FaultOfStoreId(string? id)
+    {
+        var old = image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StoreIdSetting.Key);
+        return StoreIdSetting.IsId(old) && StoreIdSetting.IsId(id) && id != old
+            ? new(ErrorCode.InvalidConfig, $"{StoreIdSetting.Key} is already set. To replace it, run logctl cluster adopt-store.")
+            : null;
     }
 
     private Fault? FaultOfTopic(string topic, SortedDictionary<string, string> values)
@@ -191,7 +203,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
         if (EligibleLeaders.FaultOf(image, ConfigResource.Broker(broker), values) is { } forbidden)
             return new Fault(ErrorCode.InvalidConfig, forbidden);
         if (broker.Length == 0)
-            return null;
+            return FaultOfStoreId(values.GetValueOrDefault(StoreIdSetting.Key));
         if (!int.TryParse(broker, System.Globalization.CultureInfo.InvariantCulture, out var id))
             return new Fault(ErrorCode.InvalidRequest, "Unable to parse broker name as a base 10 number.");
         return image.Brokers.ContainsKey(new NodeId(id))

@@ -39,6 +39,9 @@ public sealed class MetadataCache(
 
     public MetadataImage Current => _current;
 
+    /// <summary>The topics whose deletion records this node replayed before it published its first image.</summary>
+    public ImmutableSortedSet<Uuid> TopicsDeletedBeforeStart { get; private set; } = [];
+
     /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
     public ImmutableSortedDictionary<string, short> Features => _features;
 
@@ -84,6 +87,8 @@ public sealed class MetadataCache(
         Uuid[] touched = [.. _builder.ChangedTopics];
         var image = _builder.Build(nextOffset);
         _features = image.Features;
+        if (ReferenceEquals(_current, MetadataImage.Empty))
+            TopicsDeletedBeforeStart = TopicsDeletedBeforeStart.Union(touched.Where(id => image.FindTopic(id) is null));
         _credentials = image.Credentials;
         if (!_registered.Task.IsCompleted)
         {

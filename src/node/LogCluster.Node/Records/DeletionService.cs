@@ -7,7 +7,8 @@ namespace LogCluster.Node.Records;
 
 /// <summary>
 /// The only way by which a client deletes records (KIP-107). It needs DELETE on the topic, and system topics keep their records.
-/// So does the topic of an AMQP queue, which alone knows the messages that are done. Thread-safe.
+/// So does the topic of an AMQP queue, which alone knows the messages that are done, unless tiered storage has lost them.
+/// Thread-safe.
 /// </summary>
 public sealed class DeletionService(RecordContext node)
 {
@@ -28,10 +29,13 @@ public sealed class DeletionService(RecordContext node)
             denial is not null ? Refuse(denial.Code)
             : node.Partitions.Find(key, wanted.Index) is not { } partition ? Refuse(node.Partitions.WhyMissing(key, wanted.Index))
             : node.Partitions.FindSystemTopic(topic) is not null ? Refuse(ErrorCode.InvalidTopicException)
-            : node.Partitions.IsOfQueue(topic) ? Refuse(ErrorCode.PolicyViolation)
+            : node.Partitions.IsOfQueue(topic) && !SkipsLostRecords(partition, wanted.Offset) ? Refuse(ErrorCode.PolicyViolation)
             : RecordDeletion.DeleteAsync(partition, wanted.Offset, timeout).AsTask()
         );
     }
+
+    private static bool SkipsLostRecords(Partition partition, long offset) =>
+        offset > 0 && offset <= partition.Log.RemoteStatus?.LostEndOffset;
 
     private static Task<(ErrorCode Error, long LowWatermark)> Refuse(ErrorCode error) => Task.FromResult((error, NoOffset));
 }

@@ -37,6 +37,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         var access = node.Authorizer.AccessOf(client);
         TopicKey? checkedTopic = null;
         Fault? denial = null;
+        (TopicKey? Topic, int Bytes) loading = default;
         foreach (var target in targets)
         {
             var topic = new TopicKey(target.Key.TopicId, target.Key.TopicName, options.UsesTopicIds);
@@ -58,6 +59,13 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
                 target.Partition = partition = node.Partitions.Find(topic, target.Key.Partition);
             var limitBytes = Math.Min(target.Wanted.BytesMax, bytesLeft);
             var minOneBatch = withRecords && round.TotalBytes == 0;
+            if (loading.Bytes > 0 && loading.Topic != topic)
+            {
+                // The downloads of the previous topic may hang, so they must not use the whole allowance.
+                remoteBytesLeft += loading.Bytes / 2;
+                loading = default;
+            }
+
             if (target.FetchOffset < partition?.Log.LocalStartOffset)
                 (limitBytes, minOneBatch) = (Math.Min(limitBytes, remoteBytesLeft), minOneBatch && remoteBytesLeft > 0);
             var read = partition is null
@@ -72,6 +80,8 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             bytesLeft -= read.LengthBytes;
             if (read.IsRemote)
                 remoteBytesLeft -= read.Loading is null ? read.LengthBytes : DownloadBytes;
+            if (read.Loading is not null)
+                loading = (topic, loading.Bytes + DownloadBytes);
         }
 
         return round;

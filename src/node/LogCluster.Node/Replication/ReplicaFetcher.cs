@@ -387,6 +387,7 @@ internal sealed partial class ReplicaFetcher(
             var start = await remote.FindStartAsync(
                 offsetMin: Math.Max(localStart.Value, Math.Max(logStart.Value, partition.Log.LogEndOffset) + 1),
                 prefersLatest: settings.SkipsCopied,
+                isRequired: localStart > Math.Max(logStart.Value, partition.Log.LogEndOffset),
                 epoch => source.FindEndOfEpochAsync(name, followed.Epoch, epoch)
             );
             if (start is null && isOnlyWay)

@@ -17,6 +17,12 @@ public static class BucketChecks
         foreach (var broker in directories.GroupBy(directory => directory.Broker))
         {
             var failing = TieredIn(broker).Where(log => log.Tier!.Problem is not null).OrderBy(log => !log.Tier!.IsCopyBehind).ToList();
+            foreach (var lost in failing.Where(log => log.Tier!.HasLostRecords))
+                yield return new Finding.BucketFailing(broker.Key, [lost.Partition], lost.Tier!.Problem!);
+            failing.RemoveAll(log => log.Tier!.HasLostRecords);
+            var ofBroker = broker.Select(directory => directory.StoreProblem).FirstOrDefault(problem => problem is not null);
+            if (ofBroker is not null && ofBroker != failing.FirstOrDefault().Tier?.Problem)
+                yield return new Finding.StoreFailing(broker.Key, ofBroker);
             if (failing is [var first, ..])
                 yield return new Finding.BucketFailing(broker.Key, failing.ConvertAll(log => log.Partition), first.Tier!.Problem!);
         }
@@ -26,12 +32,13 @@ public static class BucketChecks
             yield return Forecast(directory);
     }
 
-    /// <summary>A disk that runs short drops the segments that the bucket has, so those count as free.</summary>
+    /// <summary>Estimates when a disk is full. Uploaded segments count as free space, unless local retention may be paused.</summary>
     private static Finding.DiskAwaitsBucket Forecast(LogDirectoryInfo directory)
     {
         var logs = TieredIn([directory]).ToList();
         var (uncopiedBytes, bytesPerSecond) = (logs.Sum(log => log.Tier!.UncopiedBytes), logs.Sum(log => log.Tier!.UncopiedBytesPerSecond));
-        var roomBytes = directory.FreeBytes + Math.Max(0, logs.Sum(log => log.Bytes) - uncopiedBytes);
+        var roomBytes =
+            directory.FreeBytes + (directory.StoreProblem is null ? Math.Max(0, logs.Sum(log => log.Bytes) - uncopiedBytes) : 0);
         return new(directory, uncopiedBytes, bytesPerSecond, bytesPerSecond > 0 ? roomBytes / (double)bytesPerSecond : null);
     }
 

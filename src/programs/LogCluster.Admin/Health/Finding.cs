@@ -117,6 +117,9 @@ public abstract record Finding
     /// <param name="Problem">That of the first partition.</param>
     public sealed record BucketFailing(NodeId Broker, IReadOnlyList<TopicPartition> Partitions, string Problem) : Finding;
 
+    /// <summary>A broker cannot use its object store, or cannot delete the objects of a deleted topic.</summary>
+    public sealed record StoreFailing(NodeId Broker, string Problem) : Finding;
+
     /// <param name="SecondsLeft">Until the disk is full, if the bucket stays as it is; null while nothing arrives.</param>
     public sealed record DiskAwaitsBucket(LogDirectoryInfo Disk, long UncopiedBytes, long BytesPerSecond, double? SecondsLeft) : Finding;
 
@@ -189,6 +192,9 @@ public abstract record Finding
 
     /// <summary>Some topic is tiered, but a broker has no plug-in by which Kafka would reach the bucket.</summary>
     public sealed record PlugInMissing : Finding;
+
+    /// <summary>Tiered topics whose object keys Aiven's plugin cannot read.</summary>
+    public sealed record CustomObjectKeys(IReadOnlyList<string> Topics) : Finding;
 
     public sealed record RollPauses(IReadOnlyList<string> Topics, int Voters) : Finding;
 

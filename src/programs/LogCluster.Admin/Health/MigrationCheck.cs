@@ -155,6 +155,9 @@ public static class MigrationCheck
 
         if (await LacksPlugInAsync(admin, metadata))
             found.Add(new Finding.PlugInMissing());
+        var unreadable = (await admin.Directories.ListTieredAsync()).Where(log => log.Tier!.HasCustomKeys);
+        if (unreadable.Select(log => log.Partition.Topic).Distinct(StringComparer.Ordinal).ToList() is [_, ..] topics)
+            found.Add(new Finding.CustomObjectKeys(topics));
         var client = new ExchangeClient(admin);
         var exchanges = await client.FindAsync();
         foreach (var exchange in exchanges)

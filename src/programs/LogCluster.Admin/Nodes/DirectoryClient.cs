@@ -70,6 +70,7 @@ public sealed class DirectoryClient(Cluster cluster)
         )
         {
             IsCordoned = result.IsCordoned,
+            StoreProblem = result.StoreProblem is "" ? null : result.StoreProblem,
         };
 
     private static TierSize? TierOf(DescribeLogDirsResponse.DescribeLogDirsPartition log) =>
@@ -80,6 +81,8 @@ public sealed class DirectoryClient(Cluster cluster)
                 Problem = log.BucketProblem is "" ? null : log.BucketProblem,
                 IsCopyBehind = log.IsCopyBehind,
                 SkipsCopied = log.SkipsCopied,
+                HasLostRecords = log.LostEndOffset > 0,
+                HasCustomKeys = log.HasCustomKeys,
             };
 }
 
@@ -97,6 +100,9 @@ public sealed record LogDirectoryInfo(
 
     /// <summary>Whether the directory takes no new partitions (KIP-1066).</summary>
     public bool IsCordoned { get; init; }
+
+    /// <summary>The broker-wide problem of tiered storage, as a clause; null if there is none.</summary>
+    public string? StoreProblem { get; init; }
 
     public long LogBytes => Logs.Sum(log => log.Bytes);
 
@@ -135,4 +141,10 @@ public sealed record TierSize(long RemoteBytes, long UncopiedBytes, long Uncopie
 
     /// <summary>New replicas leave out what the bucket has (KIP-1023).</summary>
     public bool SkipsCopied { get; init; }
+
+    /// <summary>Whether objects are missing from the store. <see cref="Problem"/> then names their offsets.</summary>
+    public bool HasLostRecords { get; init; }
+
+    /// <summary>Whether the log uses object keys that Aiven's plugin cannot read.</summary>
+    public bool HasCustomKeys { get; init; }
 }

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
@@ -28,6 +29,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
     private readonly Lock _lock = new();
     private Task _creation = Task.CompletedTask;
     private RemoteLogManager _manager = null!;
+    private StoreIdentity _identity = null!;
 
     public NodeTiering(PartEnvironment node, BucketSettings settings, IObjectStore store)
     {
@@ -41,7 +43,14 @@ internal sealed class NodeTiering : INodePart, IDisposable
     }
 
     /// <param name="isOnlyNode">No other node is configured, so the list of segments gets no more replicas than there are brokers.</param>
-    public void Open(Func<LeaderRouter, ProduceRouter> produceOver, TopicService topics, FencingGate gate, bool isOnlyNode)
+    public void Open(
+        Func<LeaderRouter, ProduceRouter> produceOver,
+        TopicService topics,
+        FencingGate gate,
+        MetadataCache metadata,
+        ControllerClient controller,
+        bool isOnlyNode
+    )
     {
         var runtime = _node.Runtime;
         var catalog = new SegmentCatalog(
@@ -53,14 +62,29 @@ internal sealed class NodeTiering : INodePart, IDisposable
             runtime.Time
         );
         var logger = runtime.Logging.Of(LogArea.Storage);
+        _identity = new(_node.Self, _bucket, catalog, controller, _node.Live, runtime);
         _manager = new(
-            new(_node.Self, _bucket, catalog, _cache, _node.Probe.Tiering, runtime.Time, logger),
+            new(_node.Self, _bucket, _identity, catalog, _cache, _node.Probe.Tiering, runtime.Time, logger),
             _node.Partitions,
+            metadata,
+            _router,
             _node.Live,
             runtime
         );
-        _bucket.Metrics = _node.Metrics is null ? null : new(_node.Metrics.Meter, () => _manager.Led);
+        _bucket.Metrics = _node.Metrics is null ? null : new(_node.Metrics.Meter, () => _manager.Led, () => Problem is not null);
     }
+
+    /// <inheritdoc cref="RemoteLogManager.Problem"/>
+    public string? Problem => _manager.Problem;
+
+    /// <summary>Describes the problem of a broker that hosts a tiered topic but has no store. Returns null if it hosts none.</summary>
+    public static string? DescribeMissingStore(MetadataImage image, IEnumerable<string> hostedTopics, NodeConfig config) =>
+        hostedTopics.FirstOrDefault(name => TopicConfigs.IsTiered(image.ConfigsOf(ConfigResource.Topic(name)))) is { } topic
+            ? $"topic {topic} has remote.storage.enable, but its segments stay on disk, because "
+                + (BucketSettings.ObstacleOf(config) ?? $"this node has no {BucketSettings.UrlKey}")
+            : null;
+
+    public void UploadEarly(UploadEarlyRequest request) => _manager.UploadEarly(request);
 
     /// <summary>All tiered partitions of a new cluster ask at once, and share one request.</summary>
     private async Task<TopicImage?> FindOrCreateTopicAsync(TopicService topics, bool isOnlyNode)
@@ -97,12 +121,17 @@ internal sealed class NodeTiering : INodePart, IDisposable
         };
     }
 
-    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) => _manager.Apply(image, touched);
+    public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
+    {
+        _identity.Apply(image);
+        _manager.Apply(image, touched);
+    }
 
     public void Start(ControllerClient controller)
     {
         _loops.Add(_node.Runtime.Loops.RunAsync("downloads", _cache.RunAsync));
         _loops.Add(_node.Runtime.Loops.RunAsync(RemoteLogManager.LoopName, _manager.RunAsync));
+        _loops.Add(_node.Runtime.Loops.RunAsync("object store check", () => _identity.RunAsync(_manager.Wake)));
     }
 
     public Task AbortWaitsAsync()
@@ -122,6 +151,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
     public void Dispose()
     {
         _manager?.Stop();
+        _identity?.Stop();
         _cache.Stop();
         _bucket.Dispose();
         _router.Dispose();

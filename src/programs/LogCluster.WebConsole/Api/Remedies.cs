@@ -39,6 +39,7 @@ internal static class Remedies
             Finding.DiskFailed f => Broker(f.Disk.Broker),
             Finding.DiskFull f => Broker(f.Disk.Broker),
             Finding.BucketFailing f => Broker(f.Broker),
+            Finding.StoreFailing f => Broker(f.Broker),
             Finding.DiskAwaitsBucket f => Broker(f.Disk.Broker),
             Finding.LogsTruncated f => Broker(f.Broker),
             Finding.RightLost => [new(RemedyKind.Grant)],

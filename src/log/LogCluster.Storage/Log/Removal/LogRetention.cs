@@ -89,7 +89,8 @@ public sealed class LogRetention
         if (_log.Config.Tier is not { } tier)
             return RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
         var inForce = isShortOfSpace ? tier with { LocalRetentionBytes = 0 } : tier;
-        return RetentionPolicy.CountEvictable(_log.View, inForce, _log.CopiedEndOffset, highWatermark, wallClockMs);
+        var copiedEndOffset = _log.Remote is { IsStoreVerified: false } ? -1 : _log.CopiedEndOffset;
+        return RetentionPolicy.CountEvictable(_log.View, inForce, copiedEndOffset, highWatermark, wallClockMs);
     }
 
     private int DeleteSomeOldSegments(long highWatermark, long wallClockMs, bool isShortOfSpace)

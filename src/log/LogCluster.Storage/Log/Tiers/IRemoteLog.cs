@@ -15,6 +15,9 @@ public interface IRemoteLog
     /// <summary>The last read from the bucket has failed, and not long ago.</summary>
     bool IsUnreadable { get; }
 
+    /// <summary>Whether this broker has verified the identity of its object store. Local retention is paused otherwise.</summary>
+    bool IsStoreVerified { get; }
+
     /// <summary>
     /// Reads as <see cref="PartitionLog.Read"/> does, and never waits: what is not in memory is pending. A result without batches whose
     /// next offset is beyond the wanted one says that there are no records in between.
@@ -22,11 +25,11 @@ public interface IRemoteLog
     ReadResult Read(LogView view, in LogRead read);
 
     /// <summary>The first record with this timestamp or a larger one; null without any. Throws <see cref="IOException"/>.</summary>
-    Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, Principal? user, CancellationToken cancellation);
+    Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, LookupClient? user, CancellationToken cancellation);
 
     /// <summary>The largest timestamp; -1 without any. Throws <see cref="IOException"/>.</summary>
     /// <param name="timestampMsMin">It skips the segments that have only smaller ones, which may save a download.</param>
-    Task<long> FindMaxTimestampAsync(LogView view, long timestampMsMin, Principal? user, CancellationToken cancellation);
+    Task<long> FindMaxTimestampAsync(LogView view, long timestampMsMin, LookupClient? user, CancellationToken cancellation);
 
     /// <summary>An offset below which all records are older than the timestamp. It needs no download, and is exact to a segment.</summary>
     long FindEndOfOlder(LogView view, long timestampMs);
@@ -37,9 +40,23 @@ public interface IRemoteLog
     /// </summary>
     /// <param name="offsetMin">The follower begins here or later.</param>
     /// <param name="prefersLatest">It begins as late as it can (KIP-1023), and otherwise as early.</param>
+    /// <param name="isRequired">
+    /// The leader's local log starts at <paramref name="offsetMin"/>. If the objects are lost, the follower starts there without producer
+    /// state.
+    /// </param>
     /// <param name="endOfEpoch">Asks the leader where an epoch ends in its log.</param>
-    Task<ReplicaStart?> FindStartAsync(long offsetMin, bool prefersLatest, Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch);
+    Task<ReplicaStart?> FindStartAsync(
+        long offsetMin,
+        bool prefersLatest,
+        bool isRequired,
+        Func<LeaderEpoch, Task<OffsetAndEpoch>> endOfEpoch
+    );
 }
+
+/// <summary>The client of a timestamp lookup, whose memory share and fetch quota pay for the downloads.</summary>
+/// <param name="IsThrottled">Returns whether the client is above its fetch quota.</param>
+/// <param name="Charge">Adds bytes to the client's fetch quota usage.</param>
+public sealed record LookupClient(Principal Principal, Func<bool> IsThrottled, Action<long> Charge);
 
 /// <summary>The arguments of <see cref="PartitionLog.Read"/>.</summary>
 /// <param name="User">Its share of the node's memory pays for downloads; null for the node's own work.</param>
@@ -63,4 +80,10 @@ public sealed record RemoteStatus(long RemoteBytes, long PendingBytes, string? P
 
     /// <summary>The problem is that copies fail, or are too slow. Only a leader knows that.</summary>
     public bool IsCopyBehind { get; init; }
+
+    /// <summary>The end of an offset range whose objects are missing from the verified store; 0 if none is known.</summary>
+    public long LostEndOffset { get; init; }
+
+    /// <summary>Whether the log has, or will upload, segments with object keys that Aiven's plugin cannot read.</summary>
+    public bool HasCustomKeys { get; init; }
 }

@@ -1,4 +1,3 @@
-using LogCluster.Core.Security;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Segments;
 
@@ -16,15 +15,14 @@ public sealed class LogTier
 {
     private readonly PartitionLog _owner;
     private readonly LocalLog _log;
-    private volatile IRemoteLog? _remote;
 
     internal LogTier(PartitionLog owner, LocalLog log) => (_owner, _log) = (owner, log);
 
     /// <summary>Null until the node has attached it. Reads of old records are pending until then.</summary>
     public IRemoteLog? Remote
     {
-        get => _remote;
-        set => _remote = value;
+        get => _log.Remote;
+        set => _log.Remote = value;
     }
 
     /// <summary>The bucket has all records from the local start offset to below this one; -1 while that is not known.</summary>
@@ -39,6 +37,9 @@ public sealed class LogTier
             return view.SealedBytesFrom(CopiedEndOffset) + view.ActiveSizeBytes;
         }
     }
+
+    /// <summary>The size of the active segment, which must roll before its upload.</summary>
+    public long ActiveBytes => _log.View.ActiveSizeBytes;
 
     /// <summary>The view and the leader epochs of one moment.</summary>
     public TierSnapshot Snapshot()
@@ -136,7 +137,7 @@ public sealed class LogTier
     /// As <see cref="PartitionLog.FindByTimestamp"/>, on disk and in the bucket. Throws <see cref="IOException"/>, and
     /// <see cref="OperationCanceledException"/>.
     /// </summary>
-    public async ValueTask<FoundRecord?> FindByTimestampAsync(long timestampMs, Principal? user, CancellationToken cancellation)
+    public async ValueTask<FoundRecord?> FindByTimestampAsync(long timestampMs, LookupClient? user, CancellationToken cancellation)
     {
         while (true)
         {
@@ -152,7 +153,7 @@ public sealed class LogTier
     }
 
     /// <summary>As <see cref="PartitionLog.FindMaxTimestamp"/>, on disk and in the bucket. Throws as the search by time does.</summary>
-    public async ValueTask<FoundRecord?> FindMaxTimestampAsync(Principal? user, CancellationToken cancellation)
+    public async ValueTask<FoundRecord?> FindMaxTimestampAsync(LookupClient? user, CancellationToken cancellation)
     {
         var local = _owner.FindMaxTimestamp();
         var view = _log.View;

@@ -25,6 +25,7 @@ internal static class ClusterCommand
             ClusterDrainCommand.Create(common),
             ClusterForgetCommand.Create(common),
             ClusterFinalizeCommand.Create(common),
+            ClusterAdoptStoreCommand.Create(common),
         };
 }
 

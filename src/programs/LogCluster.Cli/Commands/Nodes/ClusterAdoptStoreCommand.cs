@@ -1,0 +1,35 @@
+using System.CommandLine;
+using LogCluster.Admin.Operations;
+using LogCluster.Cli.Commands.Common;
+
+namespace LogCluster.Cli.Commands.Nodes;
+
+/// <summary><c>logctl cluster adopt-store</c>: accepts an object store that the brokers cannot verify.</summary>
+internal static class ClusterAdoptStoreCommand
+{
+    public static LogctlCommand Create(CommonOptions common)
+    {
+        var broker = new Argument<int>("broker") { Description = "A broker that is configured with the correct object store." };
+        var execute = ExecuteOption.Create();
+        return new LogctlCommand(
+            "adopt-store",
+            "Adopts a broker's object store for tiered storage, even if segments are missing from it.",
+            "logctl cluster adopt-store 1",
+            "logctl cluster adopt-store 1 --execute"
+        )
+        {
+            broker,
+            execute,
+        }.WithChange(common, async context =>
+        {
+            var adoption = new StoreAdoption(context.Admin, new(context.Get(broker)));
+            var store = await adoption.DescribeStoreAsync();
+            if (context.Get(execute))
+                await adoption.ApplyAsync();
+            using (var rows = context.Rows("broker", "store", "action"))
+                rows.Write(context.Get(broker), store, ExecuteOption.Action(context, execute, "adopt"));
+            CommandContext.Errors.WriteLine("Adoption resumes local retention, also for uploaded segments that this store lacks.");
+            ExecuteOption.Remind(context, execute);
+        });
+    }
+}

@@ -1,0 +1,58 @@
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Simulation.Buckets;
+using static LogCluster.Broker.Tests.Tiering.TieredCluster;
+
+namespace LogCluster.Broker.Tests.Tiering;
+
+/// <summary>A lifecycle rule has removed objects that the segment metadata still lists.</summary>
+public sealed class LostObjectTests
+{
+    [Fact]
+    public void Lost_offsets_are_named_until_their_objects_are_restored_but_not_during_an_outage()
+    {
+        using var cluster = Create(1);
+        cluster.FillAndOffload(1);
+        var saved = cluster.Bucket.Objects.ToList();
+        cluster.Bucket.Expire(3);
+        cluster.Run(1, async connection =>
+        {
+            cluster.Bucket.Faults = (_, _) => BucketFault.Refuses;
+            await connection.FetchAsync(5);
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Equal(0, cluster.LogOf(1).RemoteStatus!.LostEndOffset);
+
+            cluster.Bucket.Faults = (_, _) => BucketFault.None;
+            await connection.FetchAsync(5);
+            await cluster.Delay(TimeSpan.FromSeconds(60));
+            Assert.Matches("^offsets 0 to 11 are lost.*logctl topics trim t:0 --to 12 --execute$", cluster.LogOf(1).RemoteStatus!.Problem);
+
+            saved.ForEach(entry => cluster.Bucket.Objects[entry.Key] = entry.Value);
+            await cluster.UntilAsync(() => cluster.LogOf(1).RemoteStatus!.Problem is null);
+            Assert.Equal(ValuesOf(0, 40), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void A_follower_catches_up_although_all_objects_are_lost()
+    {
+        using var cluster = Create(3);
+        cluster.FillAndOffload(1, 2, 3);
+        var (leader, away) = (cluster.Leader(), (cluster.Leader() % 3) + 1);
+        cluster.Stop(away);
+        cluster.Run(async () =>
+        {
+            await cluster.FillAsync(40, 80);
+            await cluster.UntilAsync(() => cluster.LogOf(leader).LocalStartOffset == 76);
+        });
+        cluster.Bucket.Objects.Clear();
+        cluster.Start(away);
+        cluster.Run(async () =>
+        {
+            await cluster.UntilInSyncAsync(leader, Name, 3);
+            await cluster.FillAsync(80, 100);
+            await cluster.UntilAsync(() => cluster.LogOf(away) is { LogStartOffset: 0, LocalStartOffset: 96 });
+        });
+        Assert.Equal(0, cluster.LogOf(away).LeaderEpochs.Entries[0].StartOffset);
+        Assert.Empty(cluster.Failures);
+    }
+}
