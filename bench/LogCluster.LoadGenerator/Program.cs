@@ -55,6 +55,8 @@ if (Array.IndexOf(args, "scale") is var scale and > 0)
     return await ScaleSuite.RunAsync(args[0], args[(scale + 1)..]);
 if (Array.IndexOf(args, "memory") is var memory and > 0)
     return await MemorySuite.RunAsync(args[0], args[(memory + 1)..]);
+if (Array.IndexOf(args, "cold-reads") is var coldReads and > 0)
+    return await ColdReadSuite.RunAsync(args[0], args[(coldReads + 1)..]);
 if (Array.IndexOf(args, "tiering") is var tiering and > 0)
     return await TieringSuite.RunAsync(args[0], args[(tiering + 1)..]);
 if (Array.IndexOf(args, "backup") is var backup and > 0)

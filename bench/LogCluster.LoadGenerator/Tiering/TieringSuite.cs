@@ -1,13 +1,11 @@
 using System.Diagnostics;
 using System.Globalization;
-using Confluent.Kafka;
-using LogCluster.LoadGenerator.Clusters;
 
 namespace LogCluster.LoadGenerator.Tiering;
 
 /// <summary>
 /// Sends more through a node than its disk holds, while it is killed, and reads all of it back from MinIO. The node has 512 MiB of memory
-/// and default settings. Then it measures cold readers, what they cost a producer, and a new replica. Prints Markdown.
+/// and default settings. Then it measures many cold readers and a new replica. Prints Markdown.
 /// </summary>
 internal static class TieringSuite
 {
@@ -48,8 +46,6 @@ internal static class TieringSuite
         await UntilCopiedAsync($"{disk.Path}/data/{NumberedLog.Topic}-0", minio);
         log.Read(from: 0, log.Count);
         Console.WriteLine("| read back | byte for byte | equal |");
-        await MeasureColdReadAsync(log, minio);
-        await MeasureProducerAsync(log, node);
         await MeasureReadersAsync(log, node);
         await MeasureNewReplicaAsync(server, node, minio);
         return 0;
@@ -94,42 +90,6 @@ internal static class TieringSuite
 
         bool IsItsManifest(string key) =>
             key.Contains($"/{lastSealed}-", StringComparison.Ordinal) && key.EndsWith(".rsm-manifest", StringComparison.Ordinal);
-    }
-
-    private static async Task MeasureColdReadAsync(NumberedLog log, MinioProcess minio)
-    {
-        var segments = (await minio.ListAsync()).FindAll(key => key.EndsWith(".log", StringComparison.Ordinal));
-        var bases = segments.Select(key => long.Parse(Path.GetFileName(key).Split('-')[0], CultureInfo.InvariantCulture)).ToList();
-        var count = bases.Distinct().ElementAt(2);
-        var clock = Stopwatch.StartNew();
-        foreach (var (key, _) in segments.Zip(bases).DistinctBy(segment => segment.Second).Take(2))
-            await minio.DownloadAsync(key);
-        var plain = clock.Elapsed;
-        clock.Restart();
-        log.Read(from: 0, count);
-        var megabytes = count * NumberedLog.RecordBytes / 1e6;
-        Console.WriteLine(
-            $"| a cold reader, to a plain download | 0.8 | {plain / clock.Elapsed:F2}: "
-                + $"{megabytes / clock.Elapsed.TotalSeconds:F0} and {megabytes / plain.TotalSeconds:F0} MB/s |"
-        );
-    }
-
-    private static async Task MeasureProducerAsync(NumberedLog log, LogClusterBroker node)
-    {
-        await Harness.Clients.StockClient.CreateAsync(node.Bootstrap, "tail");
-        var producer = new SteadyProducer(node.Bootstrap, new(RecordsPerSecond: 1_000, Acks.All), _ => new("tail", 0));
-        await RealTime.PassAsync(3_000);
-        producer.Forget();
-        await RealTime.PassAsync(10_000);
-        var alone = producer.Latencies;
-        producer.Forget();
-        log.Read(from: 0, log.Count / 2);
-        producer.Stop();
-        Console.WriteLine(
-            $"| a producer's 99 % beside that reader, to its own | 1.2 | {producer.Latencies.At(0.99) / alone.At(0.99):F1}: "
-                + $"{producer.Latencies.At(0.99):F1} and {alone.At(0.99):F1} ms. "
-                + $"The machine delays its thread by {producer.Delays.At(0.99):F1} ms |"
-        );
     }
 
     private static async Task MeasureReadersAsync(NumberedLog log, LogClusterBroker node)

@@ -31,6 +31,9 @@ public sealed class MinioProcess : IAsyncDisposable
     /// <summary>The setting that gives a node this bucket.</summary>
     public string Setting => $"logcluster.remote.log.storage.url=s3://{Bucket}/cluster?endpoint=http://{_address}";
 
+    /// <summary>The host and port of the S3 API.</summary>
+    public string Address => _address;
+
     /// <summary>A place for a backup in this bucket.</summary>
     public string BackupAddress => $"s3://{Bucket}/backups?endpoint=http://{_address}";
 
@@ -91,6 +94,10 @@ public sealed class MinioProcess : IAsyncDisposable
     /// <summary>Downloads objects with further curl options. In the output path, #1 stands for the key.</summary>
     public Task DownloadToAsync(string output, string[] keys, string[] options) =>
         Request($"/{{{string.Join(',', keys)}}}", ["--output", output, .. options]).RunAsync();
+
+    /// <summary>Downloads objects over one connection to a TCP relay, and discards them.</summary>
+    public Task DownloadThroughAsync(string relay, string[] keys) =>
+        Request($"/{{{string.Join(',', keys)}}}", "--output", "/dev/null", "--connect-to", $"::{relay}").RunAsync();
 
     private async Task<List<string>> KeysOfAsync(string query) =>
         [
