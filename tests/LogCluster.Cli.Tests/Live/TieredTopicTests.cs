@@ -147,7 +147,7 @@ public sealed class TieredTopicTests : IDisposable
 
         await RestartWithAsync(Directory.CreateDirectory($"{Bucket}-empty").FullName);
         await FollowAdviceAsync("cluster adopt-store 1 --execute");
-        await logctl.RunAsync("search old --text first --timeout 5s");
+        (await logctl.RunAsync("search old --text first --timeout 5s")).EndedWith(1);
         await FollowAdviceAsync("topics trim old:0 --to 2 --execute");
         await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.ExitCode == 0);
 

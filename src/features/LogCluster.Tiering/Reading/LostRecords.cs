@@ -30,6 +30,8 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
 
     private LostRange? Current => _range is { } lost && lost.EndOffset > log().LogStartOffset && services.Identity.IsVerified ? lost : null;
 
+    public bool Contains(long offset) => Current is { } lost && offset >= lost.FromOffset && offset < lost.EndOffset;
+
     public void OnMissing(RemoteSegment segment)
     {
         if (Current is not { } lost || segment.EndOffset <= lost.FromOffset)

@@ -54,7 +54,7 @@ public sealed class RemoteLog : IRemoteLog
 
     public bool IsStoreVerified => _services.Identity.IsVerified;
 
-    public bool IsUnreadable => _services.Time.MonotonicMs() < Volatile.Read(ref _unreadableUntilMs);
+    public bool IsUnreadable => Lost.EndOffset > 0 || _services.Time.MonotonicMs() < Volatile.Read(ref _unreadableUntilMs);
 
     public RemoteStatus Status
     {
@@ -143,6 +143,10 @@ public sealed class RemoteLog : IRemoteLog
         var extents = chain.Within(read.Offset, view.LocalStartOffset);
         if (extents.FirstOrDefault() is not { } extent || extent.FromOffset > read.Offset)
             return ReadResult.Failed(OnGap(read.Offset) ? ErrorCode.KafkaStorageError : ErrorCode.OffsetOutOfRange);
+
+        // Another download would make the read look pending, and tools would keep waiting. Maintenance notices restored objects.
+        if (Lost.Contains(read.Offset))
+            return ReadResult.Failed(ErrorCode.KafkaStorageError);
         var result = _reader.Read(extent, extents.Skip(1), read);
         if (result.Slice is null || !read.CommittedOnly || result.AbortedTransactions is not null)
             return result;
