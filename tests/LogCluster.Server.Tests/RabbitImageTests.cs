@@ -42,11 +42,14 @@ public sealed class RabbitImageTests : IDisposable
     }
 
     [Theory]
-    [InlineData("rabbitmq.conf", "listeners.ssl.default = 5671", "listeners.ssl.default")]
+    [InlineData("rabbitmq.conf", "listeners.ssl.default = 5671", "ssl_options.certfile")]
+    [InlineData("rabbitmq.conf", "ssl_options.crl_check = true", "ssl_options.crl_check")]
+    [InlineData("rabbitmq.conf", "auth_mechanisms.1 = EXTERNAL", "EXTERNAL")]
+    [InlineData("rabbitmq.conf", "defualt_pass = secret", "not a known")]
     [InlineData("rabbitmq.conf", "listeners.tcp = none", "listeners.tcp")]
     [InlineData("rabbitmq.conf", "loopback_users.guest = true", "loopback_users.guest")]
     [InlineData("rabbitmq.conf", "auth_backends.1 = ldap", "auth_backends.1")]
-    [InlineData("rabbitmq.conf", "default_permissions.write = ^$", "default_permissions.write")]
+    [InlineData("rabbitmq.conf", "default_permissions.write = (", "default_permissions.write")]
     [InlineData("rabbitmq.conf", "default_pass = encrypted:abc", "default_pass")]
     [InlineData("rabbitmq.conf", "cluster_formation.classic_config.nodes.1 = rabbit@a", "cluster_formation")]
     [InlineData("rabbitmq.config", """[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5672}]}]}].""", "tcp_listeners")]
@@ -74,6 +77,15 @@ public sealed class RabbitImageTests : IDisposable
         Assert.Equal(["PLAINTEXT://:5680"], Load(out _, Image, "RABBITMQ_NODE_PORT=5680")!.AmqpListeners);
         Assert.Equal(["PLAINTEXT://:5672"], Load(out _, Image, Amqp, "RABBITMQ_NODE_PORT=5680")!.AmqpListeners);
     }
+
+    [Theory]
+    [InlineData("auth_mechanisms.1 = PLAIN\nmanagement.login_session_timeout = 60\nconsumer_timeout = 9", "amqp.consumer.timeout.ms", "9")]
+    [InlineData("listeners.tcp.local = 127.0.0.1:5672", "listeners", "PLAINTEXT://127.0.0.1:9092")]
+    [InlineData("listeners.tcp.1 = ::1:5672", "amqp.listeners", "PLAINTEXT://[::1]:5672")]
+    [InlineData("listeners.tcp = none\nlisteners.ssl.1=1\nssl_options.certfile=a", "listeners", "PLAINTEXT://127.0.0.1:9092,SSL://:9093")]
+    [InlineData("management.ssl.port = 15671\nmanagement.ssl.certfile = a", "amqp.management.listener", "https://:15671")]
+    public void A_supported_key_becomes_a_setting(string text, string key, string value) =>
+        Assert.Equal(value, Load(out var fault, Image, Write("rabbitmq.conf", text))?.Text(key) ?? fault);
 
     [Fact]
     public void The_data_of_RabbitMQ_stops_the_start()

@@ -55,6 +55,7 @@ public sealed class QueueNode : ILinkReceiver
         _frontend = new(node, topology, _links, new(topology, _links, node));
         _leaders = new(topology, _provisioner, _frontend.Writers, _links, node);
         _cleaner = new(topology, node);
+        node.Authorizer.PermitsQueueStorage = new StorageAccess(node, topology).Permits;
     }
 
     internal AmqpContext Context => _node;
@@ -138,6 +139,9 @@ public sealed class QueueNode : ILinkReceiver
                 break;
             case QueueInquiry inquiry:
                 _leaders.Post(inquiry.Queue, inquiry.Partition, message);
+                break;
+            case QueueSkip skip:
+                _leaders.Post(skip.Queue, skip.Partition, message);
                 break;
             case QueueHandover handover:
                 _leaders.Post(handover.Queue, handover.Partition, message);

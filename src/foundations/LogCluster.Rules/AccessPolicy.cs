@@ -13,6 +13,12 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     /// <summary>Added to a prefix, it gives a name that no longer pattern covers.</summary>
     private const string Unnamed = "\0";
 
+    /// <summary><c>amqp.administrator.manages.cluster</c></summary>
+    public bool AdministratorTagManagesCluster { get; init; }
+
+    /// <summary>Whether this policy decides for a user whose administrator tag grants everything that no ACL denies.</summary>
+    public bool IsForAdministrator { get; init; }
+
     /// <summary>Reads <c>super.users</c>: principals between semicolons. Null if one of them has no type.</summary>
     public static IReadOnlySet<Principal>? TryParseUsers(string text)
     {
@@ -31,6 +37,8 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
             return new(false, "only super.users pass until this node has loaded the ACLs");
         if (acls.Find(caller, operation, resource) is { } rule)
             return new(rule.Permission == PermissionType.Allow, "an ACL says so", rule);
+        if (IsForAdministrator)
+            return new(true, "the user has the administrator tag");
         return AllowsWithoutAcl && !acls.Covers(resource)
             ? new(true, "the resource has no ACL, and allow.everyone.if.no.acl.found is true")
             : new(false, "no ACL allows it");

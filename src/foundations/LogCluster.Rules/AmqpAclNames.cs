@@ -3,8 +3,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Rules;
 
 /// <summary>
-/// The names under which ACLs for topics store RabbitMQ's permissions and tags. No topic can have a colon, so they reach none. Only a rule
-/// whose own name is of this kind counts for them: a rule for all topics, or for the prefix "a", does not.
+/// The names by which topic ACLs refer to AMQP queues, exchanges and user tags. Release 0.10 stores RabbitMQ permissions in such ACLs. No
+/// topic name contains a colon, so they match no topic. A rule for all topics, or for the prefix "a", does not apply to these names.
 /// </summary>
 public static class AmqpAclNames
 {

@@ -16,7 +16,8 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
     /// <summary>
     /// Reads TLS and SASL from the properties of a Java client. Throws <see cref="InvalidDataException"/> with one plain sentence.
     /// </summary>
-    public static ClientSecurity Of(SecuritySettings settings, TimeProvider time)
+    /// <param name="login">Replaces the SASL settings.</param>
+    public static ClientSecurity Of(SecuritySettings settings, TimeProvider time, SaslLogin? login = null)
     {
         var name = settings.SecurityProtocol ?? SecurityProtocol.Plaintext.Name;
         var protocol = SecurityProtocol.Find(name)
@@ -24,7 +25,7 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
         settings.RefuseJavaClasses();
         return new(
             protocol.HasTls ? new TlsContext(settings, time) : null,
-            protocol.HasSasl ? new SaslLogin(settings, "sasl.mechanism", time) : null
+            login ?? (protocol.HasSasl ? new SaslLogin(settings, "sasl.mechanism", time) : null)
         );
     }
 

@@ -36,18 +36,25 @@ internal static class RpcHandlers
     public static RpcTable ForController(ControllerClient controller, NodeServices services)
     {
         var table = new RpcTable(services.Authorizer);
-        table.Add(RpcCalls.RestoreMetadata, async (request, _) =>
-        {
-            try
-            {
-                return await controller.RestoreMetadataAsync(request, services.Metadata.Current);
-            }
-            catch (Exception e) when (e.IsControllerFault())
-            {
-                return ControllerFaults.Of(e);
-            }
-        });
+        table.Add(RpcCalls.RestoreMetadata, (request, _) =>
+            CatchFaultsAsync(controller.RestoreMetadataAsync(request, services.Metadata.Current))
+        );
+        table.Add(RpcCalls.AlterAmqpCatalog, (request, _) =>
+            CatchFaultsAsync(controller.AlterAmqpCatalogAsync(request, services.Metadata.Current))
+        );
         return table;
+    }
+
+    private static async Task<RpcResult<EmptyMessage>> CatchFaultsAsync(Task<RpcResult<EmptyMessage>> call)
+    {
+        try
+        {
+            return await call;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return ControllerFaults.Of(e);
+        }
     }
 
     private static EmptyMessage ForEachQueue(QueuePartitions request, Action<ShareKey> action)

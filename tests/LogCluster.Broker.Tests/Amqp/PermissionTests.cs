@@ -5,6 +5,7 @@ using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
@@ -13,28 +14,9 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
-/// <summary>
-/// RabbitMQ's permissions and tags. The users admin and shop log in with PLAIN, whose check needs no other thread. The user boss has the
-/// tag administrator, and nothing else.
-/// </summary>
-public sealed class PermissionTests : IDisposable
+/// <summary>RabbitMQ permissions and tags, beside Kafka ACLs.</summary>
+public sealed class PermissionTests : RabbitUserFixture
 {
-    private const string All = """{"configure":".*","write":".*","read":".*"}""";
-    private const string Password = """{"password":"secret","tags":""}""";
-
-    private readonly MessageBroker _node = new([
-        .. WithLogins.Where(setting => setting.Key != "sasl.enabled.mechanisms"),
-        ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
-        ("amqp.listeners", $"SASL_PLAINTEXT://:{AmqpClient.Port}"),
-        ("amqp.virtual.hosts", "/,bank,bank:old"),
-        ("delegation.token.secret.key", "secret"),
-    ])
-    {
-        User = "admin",
-    };
-
-    public void Dispose() => _node.Dispose();
-
     [Fact]
     public void A_pattern_is_refused_or_matches_the_same_names_as_its_ACLs()
     {
@@ -45,15 +27,15 @@ public sealed class PermissionTests : IDisposable
         for (var i = 0; i < 20_000; i++)
         {
             var pattern = string.Concat(random.GetItems(parts, random.Next(1, 8)));
-            HashSet<NameRange> ranges = [];
-            if (Record.Exception(() => ranges = PermissionPattern.Parse(pattern)) is AmqpException)
+            List<Acl> acls = [];
+            if (Record.Exception(() => acls = LegacyPermissions.AclsOf(new(new(CatalogKind.Permission, "u", "v"), pattern, "", ""))) is FormatException)
                 continue;
             takenCount++;
             var regex = new Regex(pattern, RegexOptions.None, Wait.DefaultTimeout);
             foreach (var name in names)
                 Assert.True(
                     regex.IsMatch(name)
-                        == ranges.Any(range => range.IsPrefix ? name.StartsWith(range.Text, StringComparison.Ordinal) : name == range.Text),
+                        == acls.Exists(acl => acl.Operation == AclOperation.Read && (acl.Pattern == PatternType.Prefixed ? $"amqp:v:{name}".StartsWith(acl.Name, StringComparison.Ordinal) : acl.Name == $"amqp:v:{name}")),
                     $"{pattern} on {name}"
                 );
         }
@@ -66,9 +48,9 @@ public sealed class PermissionTests : IDisposable
     [InlineData("", 201)]
     [InlineData("^orders", 201)]
     [InlineData(@"^(amq\\.gen.*|amq\\.default)$", 201)]
-    [InlineData("orders", 400)]
-    [InlineData("^amq.gen", 400)]
-    [InlineData("^(?!secret).*", 400)]
+    [InlineData("celery.*", 201)]
+    [InlineData("*", 400)]
+    [InlineData("^(?!secret).*", 201)]
     public void A_pattern_comes_back_as_it_was_written(string pattern, int status)
     {
         var body = $$"""{"configure":"^$","write":".*","read":"{{pattern}}"}""";
@@ -83,9 +65,9 @@ public sealed class PermissionTests : IDisposable
     public void All_permissions_reach_no_other_virtual_host_and_no_topic(string host)
     {
         var topic = host == "/" ? "ledger" : "bank.ledger";
-        _node.Create(topic);
+        Node.Create(topic);
         Expect(201, "admin", $"PUT permissions/{Uri.EscapeDataString(host)}/shop", All);
-        _node.Broker.Run(async () =>
+        Node.Broker.Run(async () =>
         {
             var shop = await OpenAsync(host);
             await shop.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
@@ -99,25 +81,23 @@ public sealed class PermissionTests : IDisposable
             Assert.Equal("due", (await shop.NextAsync())["body"]);
 
             Assert.Equal(403, await shop.DeclareAsync("spy", new() { ["x-topic"] = topic }).RefusalAsync());
-            await (await _node.Broker.OpenAmqpAsync(new("admin", "p", host))).DeclareAsync("over", new() { ["x-topic"] = topic });
+            await (await Node.Broker.OpenAmqpAsync(new("admin", "p", host))).DeclareAsync("over", new() { ["x-topic"] = topic });
             Assert.Equal(403, await (await OpenAsync(host)).GetAsync("over").RefusalAsync());
             Assert.Equal(403, await (await OpenAsync(host)).PublishAsync("", "over", "forged").RefusalAsync());
             foreach (var other in new[] { "/", "bank", "bank:old" }.Where(other => other != host))
                 Assert.Equal(530, await OpenAsync(other).RefusalAsync());
         });
-        _node.As("shop", () =>
-            Assert.Equal(ErrorCode.TopicAuthorizationFailed, _node.TryProduce(topic, new TextRecord("k", "v")).ErrorCode)
-        );
+        Node.As("shop", () => Assert.Equal(ErrorCode.TopicAuthorizationFailed, Node.TryProduce(topic, new TextRecord("k", "v")).ErrorCode));
     }
 
     [Fact]
     public void Each_pattern_guards_what_it_does_in_RabbitMQ_and_a_denial_wins()
     {
         Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"^own\\.","write":"^own\\.","read":"^(own\\.a|open|shut)$"}""");
-        _node.Grant(Deny(AclOperation.Read, Resource.Topic("bank.shut")) with { Principal = "User:shop" });
-        _node.Broker.Run(async () =>
+        Node.Grant(Deny(AclOperation.Read, Resource.Topic("bank.shut")) with { Principal = "User:shop" });
+        Node.Broker.Run(async () =>
         {
-            var admin = await _node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
+            var admin = await Node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
             await admin.DeclareAsync("open");
             await admin.DeclareAsync("shut");
             var shop = await OpenAsync("bank");
@@ -141,8 +121,8 @@ public sealed class PermissionTests : IDisposable
     {
         Expect(201, "admin", "PUT users/other", Password);
         Expect(201, "admin", "PUT permissions/bank/other", All);
-        _node.Grant(Allow(AclOperation.All, Resource.Topic("amq"), "shop") with { Pattern = PatternType.Prefixed });
-        _node.Broker.Run(async () => Assert.Equal(530, await OpenAsync("bank").RefusalAsync()));
+        Node.Grant(Allow(AclOperation.All, Resource.Topic("amq"), "shop") with { Pattern = PatternType.Prefixed });
+        Node.Broker.Run(async () => Assert.Equal(530, await OpenAsync("bank").RefusalAsync()));
         Expect(401, "shop", "PUT users/eve", Password);
     }
 
@@ -150,7 +130,7 @@ public sealed class PermissionTests : IDisposable
     public void An_administrator_has_nothing_over_the_users_of_Kafka()
     {
         AddBoss();
-        _node.Grant(Allow(AclOperation.Read, Resource.Topic("ledger"), "CN=billing"));
+        Node.Grant(Allow(AclOperation.Read, Resource.Topic("ledger"), "CN=billing"));
         foreach (var user in new[] { "admin", "shop", "CN=billing" })
         {
             Expect(401, "boss", $"PUT users/{user}", Password);
@@ -167,7 +147,7 @@ public sealed class PermissionTests : IDisposable
         Expect(200, "boss", "GET overview");
         Assert.NotNull(Call("boss", "GET users/clerk").Json!["password_hash"]);
 
-        _node.Grant(Allow(AclOperation.Read, Resource.Topic("ledger"), "clerk"));
+        Node.Grant(Allow(AclOperation.Read, Resource.Topic("ledger"), "clerk"));
         Expect(401, "boss", "PUT users/clerk", Password);
         Assert.Null(Call("boss", "GET users/clerk").Json!["password_hash"]);
     }
@@ -197,8 +177,7 @@ public sealed class PermissionTests : IDisposable
     [Fact]
     public void Users_and_permissions_wait_until_an_upgrade_is_finalized()
     {
-        var downgrade = new UpdateFeaturesRequest.FeatureUpdateKey { Feature = "logcluster.version", UpgradeType = 2 };
-        Assert.Equal(ErrorCode.None, _node.Call(new UpdateFeaturesRequest { FeatureUpdates = [downgrade] }, version: 1).ErrorCode);
+        Assert.Equal(ErrorCode.None, SetLevel(0, isDowngrade: true));
         Expect(400, "admin", "PUT users/clerk", Password);
         Expect(400, "admin", "PUT permissions/bank/shop", All);
     }
@@ -230,9 +209,9 @@ public sealed class PermissionTests : IDisposable
             """
         );
         Expect(401, "boss", "POST queues/bank/jobs/get", """{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}""");
-        _node.Broker.Run(async () =>
+        Node.Broker.Run(async () =>
         {
-            var admin = await _node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
+            var admin = await Node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
             Assert.True(await admin.PublishAsync("amq.fanout", "", "job"));
             Assert.Equal(["job"], await admin.DrainAsync("jobs"));
         });
@@ -252,7 +231,7 @@ public sealed class PermissionTests : IDisposable
     [InlineData(
         "admin",
         """
-            {"topic_permissions":[{"vhost":"bank","user":"shop","exchange":"amq.topic","write":"^a","read":".*"}],
+            {"topic_permissions":[{"vhost":"bank","user":"shop","exchange":"amq.topic","write":"(a","read":".*"}],
              "permissions":[{"vhost":"bank","user":"shop","configure":".*","write":".*","read":".*"}]}
             """,
         "topic_permissions permissions"
@@ -272,7 +251,7 @@ public sealed class PermissionTests : IDisposable
     public void A_policy_that_rests_on_a_tag_skips_a_queue_over_a_topic(string tag)
     {
         const string Policy = """{"pattern":"^over$","definition":{"message-ttl":1}}""";
-        _node.Create("bank.ledger");
+        Node.Create("bank.ledger");
         Expect(201, "admin", "PUT users/planner", $$"""{"password":"secret","tags":"{{tag}}"}""");
         Expect(201, "admin", "PUT permissions/bank/planner", All);
         Expect(201, "admin", "PUT queues/bank/over", """{"durable":true,"arguments":{"x-topic":"bank.ledger"}}""");
@@ -283,22 +262,23 @@ public sealed class PermissionTests : IDisposable
     }
 
     [Fact]
-    public void The_routing_key_of_a_policy_needs_the_rights_of_its_maker_too()
+    public void Before_finalization_the_routing_key_of_a_policy_needs_the_permissions_of_its_owner()
     {
+        SetLevel(1, isDowngrade: true);
         const string Policy = """{"pattern":"^jobs$","definition":{"dead-letter-routing-key":"loot"}}""";
         Expect(201, "admin", "PUT users/planner", """{"password":"secret","tags":"policymaker"}""");
         Expect(201, "admin", "PUT permissions/bank/planner", """{"configure":"","write":"","read":"^loot$"}""");
         Expect(201, "planner", "PUT policies/bank/steer", Policy);
-        _node.Broker.Run(async () =>
+        Node.Broker.Run(async () =>
         {
-            var admin = await _node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
+            var admin = await Node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
             await admin.DeclareAsync("loot");
             await admin.FillAsync(await admin.DeclareAsync("jobs", new() { ["x-dead-letter-exchange"] = "", ["x-message-ttl"] = 1 }), "a");
         });
-        _node.Wait(5);
+        Node.Wait(5);
         Assert.Equal(0, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
         Expect(204, "admin", "PUT permissions/bank/planner", All);
-        _node.Wait(5);
+        Node.Wait(5);
         Assert.Equal(1, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
     }
 
@@ -311,13 +291,13 @@ public sealed class PermissionTests : IDisposable
         foreach (var owner in new[] { "clerk", "batch" })
         {
             var request = new CreateDelegationTokenRequest { OwnerPrincipalType = "User", OwnerPrincipalName = owner };
-            Assert.Equal(ErrorCode.None, _node.Call(request, version: 3).ErrorCode);
+            Assert.Equal(ErrorCode.None, Node.Call(request, version: 3).ErrorCode);
         }
 
         Expect(401, "boss", "PUT users/batch", Password);
         Expect(204, "boss", "DELETE permissions/bank/clerk");
         Expect(204, "boss", "DELETE users/clerk");
-        var tokens = _node.Call(new DescribeDelegationTokenRequest { Owners = null }, version: 3).Tokens;
+        var tokens = Node.Call(new DescribeDelegationTokenRequest { Owners = null }, version: 3).Tokens;
         Assert.Equal("batch", Assert.Single(tokens).PrincipalName);
     }
 
@@ -326,7 +306,7 @@ public sealed class PermissionTests : IDisposable
     {
         Expect(201, "admin", "PUT permissions/bank/shop", All);
         foreach (var prefix in new[] { "bank.", "bank.pay." })
-            _node.Grant(Allow(AclOperation.All, Resource.Topic(prefix), "billing") with { Pattern = PatternType.Prefixed });
+            Node.Grant(Allow(AclOperation.All, Resource.Topic(prefix), "billing") with { Pattern = PatternType.Prefixed });
         Expect(401, "shop", "PUT queues/bank/pay.retry", """{"durable":true}""");
         Expect(401, "shop", "PUT exchanges/bank/pay.later", """{"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}""");
         Expect(201, "shop", "PUT queues/bank/mails", """{"durable":true}""");
@@ -337,22 +317,22 @@ public sealed class PermissionTests : IDisposable
     public void The_topics_that_a_permission_creates_count_in_the_quota_of_their_user()
     {
         Expect(201, "admin", "PUT permissions/bank/shop", All);
-        _node.Call(QuotaOfUser("shop", "controller_mutation_rate", 1), version: 1);
-        var startMs = _node.NowMs;
+        Node.Call(QuotaOfUser("shop", "controller_mutation_rate", 1), version: 1);
+        var startMs = Node.NowMs;
         for (var i = 0; i < 25; i++)
             Expect(201, "shop", $"PUT queues/bank/q{i}", """{"durable":true}""");
-        Assert.InRange(_node.NowMs - startMs, 12_000, 30_000);
+        Assert.InRange(Node.NowMs - startMs, 12_000, 30_000);
     }
 
     [Fact]
     public void Any_permission_allows_a_passive_declaration_but_lifts_no_denial()
     {
-        _node.Create("bank.ledger");
+        Node.Create("bank.ledger");
         Expect(201, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"","read":""}""");
         Expect(201, "admin", "PUT queues/bank/jobs", """{"durable":true}""");
         Expect(201, "admin", "PUT queues/bank/over", """{"durable":true,"arguments":{"x-topic":"bank.ledger"}}""");
-        _node.Grant(Deny(AclOperation.Describe, Resource.Topic("bank.shut")) with { Principal = "User:shop" });
-        _node.Broker.Run(async () =>
+        Node.Grant(Deny(AclOperation.Describe, Resource.Topic("bank.shut")) with { Principal = "User:shop" });
+        Node.Broker.Run(async () =>
         {
             var shop = await OpenAsync("bank");
             Assert.Equal(0, await shop.CountAsync("jobs"));
@@ -376,17 +356,18 @@ public sealed class PermissionTests : IDisposable
             }
             """;
         Expect(200, "admin", "GET users");
-        var startMs = _node.NowMs;
+        var startMs = Node.NowMs;
         Expect(204, "admin", "POST definitions", definitions);
-        Assert.InRange(_node.NowMs - startMs, 0, 1_000);
+        Assert.InRange(Node.NowMs - startMs, 0, 1_000);
         Assert.Equal("""["monitoring"]""", Call("admin", "GET users/u0").Json!["tags"]!.ToJsonString());
         Assert.Equal("", $"{Call("admin", "GET permissions/bank/u0").Json!["read"]}");
         Assert.Equal(".*", $"{Call("admin", "GET permissions/bank/u1199").Json!["read"]}");
     }
 
     [Fact]
-    public void A_binding_whose_maker_has_lost_its_permission_is_marked_until_another_user_binds_it()
+    public void Before_finalization_a_binding_whose_owner_lost_its_permission_is_marked_until_another_user_binds_it()
     {
+        SetLevel(1, isDowngrade: true);
         Expect(201, "admin", "PUT permissions/bank/shop", All);
         Expect(201, "shop", "PUT queues/bank/jobs", """{"durable":true}""");
         Expect(201, "shop", "POST bindings/bank/e/amq.fanout/q/jobs", "{}");
@@ -397,26 +378,5 @@ public sealed class PermissionTests : IDisposable
         Assert.False(IsDead());
 
         bool IsDead() => (bool?)Call("admin", "GET bindings/bank/e/amq.fanout/q/jobs").Json![0]!["dead"] == true;
-    }
-
-    private void AddBoss() => Expect(201, "admin", "PUT users/boss", """{"password":"secret","tags":"administrator"}""");
-
-    private Task<AmqpChannel> OpenAsync(string host) => _node.Broker.OpenAmqpAsync(new("shop", "p", host));
-
-    private void Expect(int status, string user, string call, string body = "")
-    {
-        var response = Call(user, call, body);
-        Assert.True(status == response.Status, $"{user}, {call}: {response.Status} {response.Json}");
-    }
-
-    private (int Status, JsonNode? Json) Call(string user, string call, string body = "")
-    {
-        var request = new ManagementRequest(new(Principal.User(user), "10.0.0.1"), call.Split(' ')[0], call.Split(' ')[1])
-        {
-            ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(Encoding.UTF8.GetBytes(body)),
-        };
-        var response = ManagementResponse.Missing;
-        _node.Broker.Run(() => _node.Broker.Machine.Run(async () => response = await _node.Broker.Node.ManageAmqpAsync(request)));
-        return (response.Status, response.Body.IsEmpty ? null : JsonNode.Parse(response.Body.Span));
     }
 }

@@ -133,6 +133,31 @@ public sealed class BackupAccessTests
         });
     }
 
+    [Fact]
+    public void Generated_ACLs_are_restored_as_RabbitMQ_permissions_which_the_next_backup_contains()
+    {
+        var permission = new CatalogEntry(new(CatalogKind.Permission, "shop", "/"), "^orders$", ".*", ".*");
+        using var old = WithTenants();
+        old.Run(1, async connection =>
+        {
+            await connection.AddAclsAsync([.. LegacyPermissions.AclsOf(permission)]);
+            await old.BackUpAsync();
+        });
+        using var upgraded = old.Successor(1, [.. Open, ("logcluster.backup.key", Key)]);
+        upgraded.Run(1, async connection =>
+        {
+            Assert.Empty((await upgraded.RestoreAsync(Everything(Key))).Differences);
+            Assert.Equal((2, 2, 2), await CountAccessAsync(connection));
+            Assert.True(upgraded.Image.Acls.Catalog.Reflects(permission));
+            foreach (var key in upgraded.KeysWith("").ToList())
+                upgraded.Bucket.Objects.Remove(key);
+            await upgraded.BackUpAsync();
+        });
+        using var target = upgraded.Successor(1, Open);
+        target.Run(1, async _ => Assert.Empty((await target.RestoreAsync(Everything(Key))).Differences));
+        Assert.True(target.Image.Acls.Catalog.Reflects(permission));
+    }
+
     private static TestCluster WithTenants()
     {
         var cluster = WithBackup(1, [.. Open, ("logcluster.backup.key", Key)]);

@@ -36,8 +36,13 @@ public sealed class ResourceLeakTests
         ["ACL"] = (["AccessControlEntry", "RemoveAccessControlEntry"], AccessRule),
         ["quota"] = (["ClientQuota"], Quota),
         ["delegation token"] = (["DelegationToken", "RemoveDelegationToken"], Token),
-        ["user"] = (["UserScram", "RemoveUserScram"], Managed("users", """{"password":"secret","tags":""}""")),
-        ["virtual host"] = ([], Managed("vhosts", "{}")),
+        ["user"] = (
+            ["UserScram", "RemoveUserScram", "NoOp"],
+            Managed("users", """{"password":"secret","tags":"a","limits":{"max-channels":1}}""")
+        ),
+        ["virtual host"] = ([], Managed("vhosts", """{"limits":{"max-queues":1}}""")),
+        ["global parameter"] = ([], Managed("global-parameters", """{"value":1}""")),
+        ["operator policy"] = ([], Managed("operator-policies/%2F", """{"pattern":".*","definition":{"max-length":1}}""")),
         ["policy"] = (["PolicyRecord"], Managed("policies/%2F", """{"pattern":".*","definition":{"max-length":1}}""")),
         ["exchange"] = (["ExchangeRecord"], Managed("exchanges/%2F", """{"type":"topic"}""")),
         ["delayed exchange"] = ([], Managed("exchanges/%2F", """{"type":"x-delayed-message","arguments":{"x-delayed-type":"topic"}}""")),
@@ -48,7 +53,7 @@ public sealed class ResourceLeakTests
 
     /// <summary>The name prefixes of record types that describe the cluster itself, and nothing that clients create.</summary>
     private static readonly string[] ClusterRecords = (
-        "AbortTransaction BeginTransaction EndTransaction BrokerRegistration ClearElr FeatureLevel FenceBroker UnfenceBroker NoOp "
+        "AbortTransaction BeginTransaction EndTransaction BrokerRegistration ClearElr FeatureLevel FenceBroker UnfenceBroker "
         + "ProducerIds RegisterBroker RegisterController UnregisterBroker UnregisterController ZkMigration "
         + "KRaftVersion SnapshotHeader SnapshotFooter Voters"
     ).Split(' ');

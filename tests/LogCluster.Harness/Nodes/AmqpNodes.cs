@@ -7,7 +7,11 @@ public sealed record AmqpNodes(IBrokers Brokers, IReadOnlyList<BrokerProcess> No
     public int[] ApiPorts { get; private init; } = [];
 
     /// <summary>One node that asks for logins, because it has these variables of RabbitMQ's image.</summary>
-    public static async Task<AmqpNodes> StartWithVariablesAsync(params string[] variables)
+    public static Task<AmqpNodes> StartWithVariablesAsync(params string[] variables) =>
+        StartReleaseWithVariablesAsync(Executables.Server, variables);
+
+    /// <summary>The same with the binary of another release.</summary>
+    public static async Task<AmqpNodes> StartReleaseWithVariablesAsync(string executable, string[] variables)
     {
         var (port, apiPort) = (Ports.Free(), Ports.Free());
         var node = BrokerProcess.CreateThrough(
@@ -15,6 +19,7 @@ public sealed record AmqpNodes(IBrokers Brokers, IReadOnlyList<BrokerProcess> No
             $"amqp.listeners=PLAINTEXT://127.0.0.1:{port}",
             $"amqp.management.listener=127.0.0.1:{apiPort}"
         );
+        node.Executable = executable;
         await node.StartAgainAsync();
         return new(node, [node], [port]) { ApiPorts = [apiPort] };
     }

@@ -46,6 +46,8 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
     /// <summary>It has sent connection.close, and carries out no more methods.</summary>
     public bool HasFailed { get; private set; }
 
+    public SessionAdmission Admission => _session.Admission;
+
     private AmqpContext Node => _session.Node;
 
     /// <summary>Completes when the client has its response to connection.open.</summary>
@@ -158,6 +160,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
 
     private async Task OpenAsync()
     {
+        await Admission.OpenAsync();
         await _session.WaitForTopologyAsync();
         await new ExchangeOperations(_session).DeclareStandardAsync();
         _session.Output.Method(0, MethodId.ConnectionOpenOk).Text("").End();
@@ -278,6 +281,7 @@ internal sealed class AmqpConnection : IStrandOwner, IOpenConnection
         if (_session.IsEnding)
             return;
         _session.IsEnding = true;
+        Admission.Close();
         SetBlocked(false);
         _session.Strand.Post(() => _ = GuardAsync(CleanUpAsync, then: OnCleanedUp));
     }

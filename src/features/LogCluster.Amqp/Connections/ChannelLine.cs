@@ -191,6 +191,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
                 break;
             case { Id: MethodId.ChannelOpen } when _open is null:
                 await WaitForTurnAsync(method);
+                await session.Admission.OpenChannelAsync();
                 session.CountObjects(1);
                 _open = new(this, session);
                 Method(MethodId.ChannelOpenOk).LongBytes([]).End();
@@ -260,7 +261,11 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
         }
         finally
         {
-            session.CountObjects(_open is null ? 0 : -1);
+            if (_open is not null)
+            {
+                session.CountObjects(-1);
+                session.Admission.CloseChannel();
+            }
             _open = null;
             _failure = null;
         }

@@ -1,7 +1,9 @@
 using System.Text;
+using System.Text.Json.Nodes;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Security;
 using LogCluster.Core.Wire;
+using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
@@ -17,7 +19,8 @@ namespace LogCluster.Amqp.Connections;
 /// <param name="openFrontend">Called after the login. Throws if the node cannot serve AMQP now.</param>
 internal sealed class Handshake(Connection connection, AmqpContext node, Func<Task<QueueFrontend>> openFrontend)
 {
-    public const string ClusterName = "LogCluster";
+    /// <summary>The global parameter with the cluster name.</summary>
+    public static CatalogKey ClusterNameKey => new(CatalogKind.GlobalParameter, Name: "cluster_name");
 
     /// <summary>RabbitMQ's default user and password.</summary>
     public const string Guest = "guest";
@@ -51,6 +54,11 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
 
     private bool HasCertificate => !connection.NeedsLogin && connection.Caller.Principal != Principal.Anonymous;
 
+    public static string ClusterNameOf(AmqpContext node) =>
+        node.Image.Acls.Catalog.Find(ClusterNameKey) is { Values: [var json] }
+            ? $"{JsonNode.Parse(json)}"
+            : node.Config.ConsoleName ?? "LogCluster";
+
     public static string UserOf(Caller caller) => caller.Principal == Principal.Anonymous ? Guest : caller.Principal.Name;
 
     /// <summary>Returns the terms after the last frame, which is not answered yet; null before.</summary>
@@ -83,7 +91,7 @@ internal sealed class Handshake(Connection connection, AmqpContext node, Func<Ta
 
         var properties = FieldTable.Of(
             Field.Of("capabilities", FieldTable.Of(Capabilities.Select(name => Field.Of(name, true)))),
-            Field.Of("cluster_name", ClusterName),
+            Field.Of("cluster_name", ClusterNameOf(node)),
             Field.Of("platform", "LogCluster"),
             Field.Of("product", node.Config.AmqpServerProduct!),
             Field.Of("version", node.Config.AmqpServerVersion!)

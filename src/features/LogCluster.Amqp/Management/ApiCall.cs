@@ -39,6 +39,8 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     /// <summary>The node stands in for RabbitMQ's image, which lets guest in from anywhere.</summary>
     public bool AdmitsGuest { get; init; }
 
+    public CatalogStore Catalog => field ??= new(this);
+
     public UserDirectory Users => field ??= new(this);
 
     private bool Monitors => IsAdministrator || Permissions.HasTag("monitoring");
@@ -56,7 +58,13 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public string? Query(string name) => _query[name] is { Length: > 0 } value ? value : null;
 
-    public bool Sees(Destination entry) => Viewer.Allows(AclOperation.Describe, entry.Protection);
+    /// <summary>As in RabbitMQ, any permission in a virtual host lets a user list its queues and exchanges.</summary>
+    public bool Sees(Destination entry) =>
+        Viewer.Allows(AclOperation.Describe, entry.Protection)
+        || (
+            Permissions.HasCatalogPermissionIn(entry.VirtualHost)
+            && Permissions.AllowsWithPermission(AclOperation.Describe, entry.Protection)
+        );
 
     /// <summary>Within this API, and only here, a tag stands for rights on the cluster.</summary>
     public bool AllowsOnCluster(AclOperation operation) =>

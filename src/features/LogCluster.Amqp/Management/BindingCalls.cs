@@ -64,7 +64,7 @@ internal sealed class BindingCalls(ApiCall call)
                 Source = source.Name,
                 Key = record.Key,
                 Arguments = new(record.Arguments),
-                IsDead = !new RouteOwner(record.Owner).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target),
+                IsDead = !RouteOwner.Of(record).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target),
             };
     }
 }
@@ -79,7 +79,7 @@ internal sealed record BindingRow(
     FieldTable Arguments = default
 )
 {
-    /// <summary>Its maker has lost a right, so it routes nothing.</summary>
+    /// <summary>Its owner has lost a permission, so it routes nothing.</summary>
     public bool IsDead { get; init; }
 
     /// <summary>Tells apart the bindings with the same ends: the escaped key, and behind a tilde a hash of the arguments.</summary>

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Topologies;
 
@@ -51,7 +52,7 @@ internal sealed class ClusterCalls(ApiCall call)
         var totals = new QueueTotals([.. leaders.SelectMany(ofQueue => ofQueue)]);
         var row = Versions;
         row["management_version"] = node.Config.AmqpServerVersion;
-        row["cluster_name"] = Handshake.ClusterName;
+        row["cluster_name"] = Handshake.ClusterNameOf(node);
         row["node"] = ApiCall.NameOf(node.Self);
         row["rates_mode"] = "basic";
         row["disable_stats"] = false;
@@ -90,6 +91,24 @@ internal sealed class ClusterCalls(ApiCall call)
         row["erlang_version"] = "";
         row["contexts"] = new JsonArray();
         return row;
+    }
+
+    /// <summary>Every listed feature flag is always enabled.</summary>
+    public ManagementResponse EnableFeature(string name)
+    {
+        call.RequireOnCluster("feature flags", AclOperation.AlterConfigs);
+        return Features.Contains(name, StringComparer.Ordinal)
+            ? ManagementResponse.Done
+            : throw AmqpException.Precondition($"LogCluster has no feature flag '{name}'");
+    }
+
+    /// <summary>Our own call: the changes of access that finalizing release 0.11 would cause.</summary>
+    public ManagementResponse PreviewUpgrade()
+    {
+        call.Users.RequireReading();
+        return call.Many(call.Catalog.IsFinalized ? [] : new PermissionUpgrade(call.Node.Image, call.Node.Config).Preview(), one =>
+            new() { ["user"] = one.User, ["change"] = one.Change }
+        );
     }
 
     public ManagementResponse ListFeatures() => call.Many(Features, name => new()

@@ -74,7 +74,9 @@ internal sealed class ConnectionCalls(ApiCall call)
             row => RowOf(row.connection, row.channel)
         );
 
-    public async Task<List<ConsumerRow>> ConsumersAsync(string? host) =>
+    public async Task<List<ConsumerRow>> ConsumersAsync(string? host)
+    {
+        List<ConsumerRow> rows =
         [
             .. from connection in await VisibleAsync(host)
             from channel in connection.Channels
@@ -83,6 +85,16 @@ internal sealed class ConnectionCalls(ApiCall call)
             where queue is not null && call.Sees(queue)
             select new ConsumerRow(queue, connection, channel.Number, consumer),
         ];
+        var leaders = await call.Survey.LeadersAsync([
+            .. rows.Select(row => row.Queue).Where(queue => new QueueArguments(queue.Arguments).HasSingleActiveConsumer).Distinct(),
+        ]);
+        foreach (var (queue, _, _, consumer) in rows.Where(row => !row.Consumer.Attachment.IsZero))
+        {
+            if (leaders[queue.Id].FirstOrDefault() is { ActiveAttachment.IsZero: false } leader)
+                consumer.IsActive = (leader.ActiveAttachment, leader.ActiveConsumer) == (consumer.Attachment, consumer.Id);
+        }
+        return rows;
+    }
 
     private static string NameOf(SurveyResult.ConnectionFacts connection) =>
         $"{new PeerAddress(connection.PeerHost, connection.PeerPort)} -> {new PeerAddress(connection.Host, connection.Port)}";

@@ -23,12 +23,18 @@ internal static class DeadLetterTargets
         {
             foreach (var (source, binding) in call.Topology.BindingsTo(target))
             {
-                if (new RouteOwner(binding.Owner).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target) && entries.Add(source))
+                if (RouteOwner.Of(binding).MayRoute(call.Node.Authorizer, (AmqpExchange)source, target) && entries.Add(source))
                     open.Push(source);
             }
         }
 
-        return call.Many(queues.Where(IsOrigin), queue => new() { ["topic"] = queue.Record.Topic });
+        var parked = entries
+            .OfType<AmqpQueue>()
+            .SelectMany(target => target.Record.ParkedFrom, (target, name) => (target.VirtualHost, name))
+            .ToHashSet();
+        return call.Many(queues.Where(queue => IsOrigin(queue) || parked.Contains((queue.VirtualHost, queue.Name))), queue =>
+            new() { ["topic"] = queue.Record.Topic }
+        );
 
         bool IsOrigin(AmqpQueue queue) =>
             EntryOf(queue, call) is { } entry
@@ -52,6 +58,7 @@ internal static class DeadLetterTargets
             }
         }
 
+        reached.UnionWith(entries.Where(entry => entry is AmqpQueue { Record.ParkedFrom: [_, ..] }));
         return reached.OfType<AmqpQueue>().Where(queue => queue.Record.OwnsTopic);
     }
 

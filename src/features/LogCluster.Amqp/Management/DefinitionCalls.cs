@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Topologies;
@@ -32,7 +33,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             throw new AmqpException(ReplyCode.AccessRefused, "an export needs the right to describe all its queues and exchanges");
         (string Name, IEnumerable<JsonObject> Rows)[] sections =
         [
-            ("parameters", []),
+            ("parameters", new ParameterCalls(call).Visible(host)),
             ("policies", policies.Select(PolicyCalls.RowOf)),
             ("queues", entries.OfType<AmqpQueue>().Select(QueueCalls.DefinitionOf)),
             (
@@ -47,8 +48,8 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
                 ("vhosts", call.Scope(host).Select(new HostCalls(call).DefinitionOf)),
                 ("users", users),
                 ("permissions", permissions),
-                ("topic_permissions", []),
-                ("global_parameters", []),
+                ("topic_permissions", users is [] ? [] : new PermissionCalls(call, isForTopics: true).Visible(host: null, user: null)),
+                ("global_parameters", new ParameterCalls(call).StoredGlobal),
                 .. sections,
             ];
         return ManagementResponse.Written(json =>
@@ -90,13 +91,18 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             if (!SkipsRefused)
                 throw new AmqpException(cause.Code == ReplyCode.AccessRefused ? cause.Code : ReplyCode.PreconditionFailed, reason);
             _skipped.Add((section, index));
-            Warn?.Invoke(reason);
+            Warn?.Invoke(reason + await RevokeAsync(section, call.Body.Items(section)[index]));
         }
 
         foreach (var entry in host is null ? EntriesOf("vhosts") : [])
             await TryAsync(() => new HostCalls(call).PutAsync(entry.Name("name"), entry));
         foreach (var entry in EntriesOf("policies"))
             await TryAsync(() => new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry));
+        var parameters = new ParameterCalls(call);
+        foreach (var entry in host is null ? EntriesOf("global_parameters").Where(parameters.IsImported) : [])
+            await TryAsync(() => call.Catalog.ApplyAsync(parameters.PlanGlobal(entry.Name("name"), entry)));
+        foreach (var entry in EntriesOf("parameters"))
+            await TryAsync(() => parameters.Plan(HostOf(entry), entry)());
         await DeclareAsync("exchanges", (client, entry) => client.DeclareAsync(entry.AsExchange(entry.Name("name"))));
         await DeclareAsync("queues", (client, entry) => client.DeclareAsync(entry.AsQueue(entry.Name("name"))));
         await DeclareAsync("bindings", (client, entry) => client.BindAsync(BindingIn(HostOf(entry), entry)));
@@ -106,21 +112,55 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         return ManagementResponse.Done;
     }
 
-    /// <summary>Each change of ACLs costs time for all that exist, so it makes few. Of two entries for one thing the last counts.</summary>
+    /// <summary>Fails closed: the node starts without a rejected entry, which may have been meant to narrow a user's access.</summary>
+    private async Task<string> RevokeAsync(string section, JsonInput entry)
+    {
+        var note = "";
+        await TryAsync(async () =>
+        {
+            if (section is "permissions" or "topic_permissions")
+            {
+                note = await new PermissionCalls(call, isForTopics: section != "permissions").RevokeAsync(
+                    entry.Name("vhost"),
+                    entry.Name("user"),
+                    entry
+                );
+            }
+            else if (section == "users" && entry.Name("name") is var user)
+            {
+                await call.Catalog.ApplyAsync(
+                    UserCalls.TagsEntry(user, [.. call.Users.TagsOf(user).Intersect(entry.Words("tags"), StringComparer.Ordinal)])
+                );
+            }
+        });
+        return note;
+    }
+
+    /// <summary>Imports users and permissions in few controller requests. Of two entries for one key, the last counts.</summary>
     private async Task ImportUsersAsync()
     {
         var users = EntriesOf("users")
             .GroupBy(entry => entry.Name("name"), (name, same) => (name, same.Last()), StringComparer.Ordinal)
             .ToList();
         await TryAsync(() => PutUsersAsync(users));
-        List<AclChange> permissions = [];
-        foreach (var same in EntriesOf("permissions").GroupBy(entry => (Host: entry.Name("vhost"), User: entry.Name("user"))))
-            await TryAsync(() =>
-            {
-                permissions.Add(new PermissionCalls(call).PlanChange(same.Key.Host, same.Key.User, same.Last()));
-                return Task.CompletedTask;
-            });
-        await TryAsync(() => call.Users.ReplaceAsync(permissions));
+        // Topic permissions come first, because they narrow the others. The check admits only unrestricted ones before finalization.
+        List<CatalogEntry> permissions = [];
+        foreach (var section in call.Catalog.IsFinalized ? ["topic_permissions", "permissions"] : new[] { "permissions" })
+        {
+            foreach (var entry in EntriesOf(section))
+                await TryAsync(() =>
+                {
+                    permissions.AddRange(
+                        new PermissionCalls(call, isForTopics: section != "permissions").Plan(
+                            entry.Name("vhost"),
+                            entry.Name("user"),
+                            entry
+                        )
+                    );
+                    return Task.CompletedTask;
+                });
+        }
+        await call.Catalog.ApplyAsync(permissions);
         if (users.Count + permissions.Count > 0)
             await call.SpreadMetadataAsync();
     }
@@ -155,8 +195,8 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
     private (List<JsonObject> Users, List<JsonObject> Permissions) ExportUsers()
     {
         var users = call.Users;
-        var names = users.Names.Where(name => users.HashOf(name) is not null || users.GrantsOf(name) is [_, ..]).ToList();
-        if (names is [] && users.AllGrants is [])
+        var names = users.Names.Where(users.IsRabbitUser).ToList();
+        if (names is [] && !call.Catalog.All(CatalogKind.Permission).Any())
             return ([], []);
         users.RequireReading();
         return names.TrueForAll(users.MaySee)

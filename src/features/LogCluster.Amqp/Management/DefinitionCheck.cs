@@ -33,11 +33,13 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
                 new HostCalls(call).Check(entry.Name("name"), entry);
                 _hosts.Add(entry.Name("name"));
             });
-        Each("parameters", entry =>
-            throw AmqpException.Precondition(
-                $"LogCluster has no {entry.Name("component")}, which the parameter '{entry.Name("name")}' is for"
-            )
-        );
+        Each("parameters", entry => new ParameterCalls(call).Plan(ExistingHostOf(entry), entry));
+        if (host is null)
+            Each("global_parameters", entry =>
+            {
+                if (new ParameterCalls(call).IsImported(entry))
+                    new ParameterCalls(call).PlanGlobal(entry.Name("name"), entry);
+            });
         Each("policies", entry => new PolicyCalls(call).Checked(ExistingHostOf(entry), entry.Name("name"), entry));
         CheckDeclarations();
         if (host is null)
@@ -86,22 +88,32 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
         });
         Each("topic_permissions", entry =>
         {
-            if (entry.Text("write") == ".*" && entry.Text("read") == ".*")
-                return;
-            limitedByKey.Add((entry.Name("vhost"), entry.Name("user")));
-            throw AmqpException.Precondition("LogCluster has no permissions by routing key");
+            try
+            {
+                CheckPermission(entry, isForTopics: true);
+            }
+            catch (AmqpException)
+            {
+                limitedByKey.Add((entry.Name("vhost"), entry.Name("user")));
+                throw;
+            }
         });
         Each("permissions", entry =>
         {
-            var (virtualHost, user) = (ExistingHostOf(entry), entry.Name("user"));
-            if (limitedByKey.Contains((virtualHost, user)))
-                throw AmqpException.Precondition("it would allow more than it does with its permissions by routing key");
-            if (IsOpenGuest(user) && PermissionCalls.IsFull(entry))
+            if (limitedByKey.Contains((ExistingHostOf(entry), entry.Name("user"))))
+                throw AmqpException.Precondition("a topic permission that narrows this permission was rejected");
+            CheckPermission(entry, isForTopics: false);
+        });
+
+        void CheckPermission(JsonInput entry, bool isForTopics)
+        {
+            var (virtualHost, user, permissions) = (ExistingHostOf(entry), entry.Name("user"), new PermissionCalls(call, isForTopics));
+            if ((IsOpenGuest(user) || (isForTopics && !call.Catalog.IsFinalized)) && permissions.IsFull(entry))
                 return;
-            new PermissionCalls(call).Check(virtualHost, user, entry);
+            permissions.Check(virtualHost, user, entry);
             if (!isTaken.GetValueOrDefault(user, call.Users.Exists(user)))
                 throw PermissionCalls.NoSuchPair;
-        });
+        }
     }
 
     private void CheckUser(string user, JsonInput entry)

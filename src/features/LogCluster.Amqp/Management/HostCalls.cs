@@ -17,6 +17,7 @@ internal sealed class HostCalls(ApiCall call)
     private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
     private const string NotesKey = "amqp.virtual.host.notes";
     private const string TypeField = "default_queue_type";
+    private const string ProtectionField = "protected_from_deletion";
     private const sbyte Set = 0;
     private const sbyte Append = 2;
     private const sbyte Subtract = 3;
@@ -28,18 +29,14 @@ internal sealed class HostCalls(ApiCall call)
             throw AmqpException.Precondition($"the name '{host}' of a vhost is empty, has a comma, or has spaces around it");
         if (settings.Flag("tracing"))
             throw AmqpException.Precondition("tracing is not supported; read the topic of a queue instead");
-        if (settings.Flag("protected_from_deletion") || settings.Inner("metadata").Flag("protected_from_deletion"))
-            throw AmqpException.Precondition("a vhost cannot be protected from deletion; withhold ALTER_CONFIGS on the cluster instead");
-        if (!settings.Table("limits").Bytes.IsEmpty)
-            throw AmqpException.Precondition("a vhost has no limits; use the quotas of a tenant instead");
+        _ = PlanEntries(host, settings);
         if (DefaultTypeIn(settings) is not (null or "classic" or "quorum"))
             throw AmqpException.Precondition($"{TypeField} must be classic or quorum");
         if (Changes(host, settings))
             call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
     }
 
-    public JsonObject DefinitionOf(string host) =>
-        new() { ["name"] = host, ["metadata"] = NoteOf(host).AddTo(new() { [TypeField] = DefaultTypeOf(host) }) };
+    public JsonObject DefinitionOf(string host) => new() { ["name"] = host, ["metadata"] = MetadataOf(host) };
 
     public async Task<ManagementResponse> ReadAsync(string? host)
     {
@@ -56,6 +53,14 @@ internal sealed class HostCalls(ApiCall call)
                         {
                             ["name"] = name,
                             ["tracing"] = false,
+                            ["limits"] = new LimitCalls(call, isOfUsers: false).ValuesOf(name),
+                            ["metadata"] = MetadataOf(name),
+                            [ProtectionField] = IsProtected(name),
+                            ["cluster_state"] = new JsonObject(
+                                call.Node.Image.Brokers.Values.Select(broker =>
+                                    KeyValuePair.Create(ApiCall.NameOf(broker.Id), (JsonNode?)(broker.IsFenced ? "nodedown" : "running"))
+                                )
+                            ),
                             [TypeField] = DefaultTypeOf(name),
                         }
                     )
@@ -67,6 +72,7 @@ internal sealed class HostCalls(ApiCall call)
     {
         var (isNew, type) = (!call.HasHost(host), DefaultTypeIn(settings) ?? DefaultTypeOf(host));
         Check(host, settings);
+        await call.Catalog.ApplyAsync(PlanEntries(host, settings));
         if (!Changes(host, settings))
             return ManagementResponse.Done;
         await SetNoteAsync(NoteOf(host).With(settings));
@@ -84,11 +90,8 @@ internal sealed class HostCalls(ApiCall call)
     {
         var (isNew, user) = (!call.HasHost(host), call.Request.Caller.Principal.Name);
         var response = await PutAsync(host, call.Body);
-        if (isNew && call.Users.HashOf(user) is not null && call.Users.MayChange(user))
-        {
-            await new PermissionCalls(call).GrantAllAsync(host, user);
-            await call.SpreadMetadataAsync();
-        }
+        if (isNew && call.Users.IsRabbitUser(user) && call.Users.MayChange(user))
+            await call.Catalog.ApplyAsync(CatalogEntry.FullPermission(new(CatalogKind.Permission, user, host)));
 
         return response;
     }
@@ -99,8 +102,10 @@ internal sealed class HostCalls(ApiCall call)
     public async Task<ManagementResponse> DeleteAsync(string host)
     {
         call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
+        if (IsProtected(host))
+            return ManagementResponse.Error(412, "precondition_failed", $"vhost '{host}' is protected from deletion");
         await EmptyAsync(call.Existing(host));
-        await new PermissionCalls(call).DeleteAllAsync(host);
+        await call.Catalog.RemoveAsync(call.Catalog.Current.Entries.Where(entry => entry.Key.VirtualHost == host));
         await SetNoteAsync(new(host));
         await AlterAsync(QuorumHostsKey, host, adds: false);
         await AlterAsync(HostsKey, host, adds: false);
@@ -116,6 +121,40 @@ internal sealed class HostCalls(ApiCall call)
         )
             await call.ChangeAsync(new TopologyRemoval { Id = id });
         return ManagementResponse.Done;
+    }
+
+    public async Task<ManagementResponse> ProtectAsync(string host, bool isProtected)
+    {
+        var change = PlanProtection(host, isProtected);
+        call.Existing(host);
+        await call.Catalog.ApplyAsync(change);
+        return ManagementResponse.Done;
+    }
+
+    private static CatalogKey ProtectionOf(string host) => new(CatalogKind.DeletionProtection, VirtualHost: host);
+
+    private bool IsProtected(string host) => call.Catalog.Current.Find(ProtectionOf(host)) is not null;
+
+    private CatalogEntry PlanProtection(string host, bool isProtected)
+    {
+        call.RequireOnCluster($"vhost '{host}'", AclOperation.AlterConfigs);
+        return isProtected ? call.Catalog.Checked(new(ProtectionOf(host))) : CatalogEntry.Removal(ProtectionOf(host));
+    }
+
+    private List<CatalogEntry> PlanEntries(string host, JsonInput settings)
+    {
+        var entries = new LimitCalls(call, isOfUsers: false).Plan(host, settings.Inner("limits"));
+        if (settings.Flag(ProtectionField) || settings.Inner("metadata").Flag(ProtectionField))
+            entries.Add(PlanProtection(host, isProtected: true));
+        return entries;
+    }
+
+    private JsonObject MetadataOf(string host)
+    {
+        var metadata = NoteOf(host).AddTo(new() { [TypeField] = DefaultTypeOf(host) });
+        if (IsProtected(host))
+            metadata[ProtectionField] = true;
+        return metadata;
     }
 
     /// <summary>An export has it among the metadata. Null if it names none.</summary>

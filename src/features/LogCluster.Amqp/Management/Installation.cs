@@ -1,6 +1,7 @@
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol.Amqp;
@@ -16,8 +17,6 @@ namespace LogCluster.Amqp.Management;
 /// <param name="User">Null for none.</param>
 public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> Definitions, DefaultUser? User)
 {
-    private static readonly ResourceType[] OfKafka = [ResourceType.Topic, ResourceType.Group, ResourceType.TransactionalId];
-
     /// <summary>
     /// Throws <see cref="BrokerConfigurationException"/> with one plain sentence, and <see cref="IOException"/> while other nodes are
     /// missing.
@@ -78,7 +77,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
         call.Node.Runtime.Logging.Of(LogArea.Node).LogRabbitInstallationIncomplete(reason);
 
     private static bool HasUsers(ApiCall call) =>
-        call.Users.Names.Any(user => call.Users.HashOf(user) is not null || call.Users.GrantsOf(user) is [_, ..]);
+        call.Users.Names.Any(user => call.Users.IsRabbitUser(user) && call.Users.HasPassword(user));
 
     private static bool AdmitsGuest(ApiCall call) => RabbitHashes.Fits(call.Users.HashOf(Handshake.Guest) ?? [], Handshake.Guest);
 
@@ -101,54 +100,56 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
     }
 
-    /// <summary>A default user that somebody has deleted must not come back. Its ACLs outlast it, so only a new name replaces it.</summary>
+    /// <summary>
+    /// Creates the default user once, so that it stays deleted or demoted. Where nobody else can grant access, a new name creates another
+    /// one.
+    /// </summary>
     private static async Task InstallAsync(ApiCall call, DefaultUser user, bool hadUsers)
     {
+        var mark = new CatalogEntry(new(CatalogKind.DefaultUser, Name: user.Name));
+        // Before finalization, the Kafka ACLs of a default user outlast it and serve as the mark.
         var owners = call.Node.Image.Acls.Set.Of(ResourceType.Cluster).Select(acl => Principal.TryParse(acl.Principal)?.Name ?? "");
-        var lacksOwner = user.OwnsCluster && !owners.Any(name => name == user.Name || name == Acl.Wildcard || call.Users.Exists(name));
-        if (!call.Users.Exists(user.Name) && (user.IsImplied ? !HasUsers(call) : lacksOwner || !hadUsers))
+        var wasInstalled = call.Catalog.IsFinalized
+            ? call.Catalog.Current.Reflects(mark)
+            : hadUsers && owners.Any(name => name == user.Name || call.Users.Exists(name));
+        if (!wasInstalled && !call.Users.HasPassword(user.Name) && (user.IsImplied ? !HasUsers(call) : user.OwnsCluster || !hadUsers))
             await AddAsync(call, user);
-        else if (lacksOwner && MayOwnCluster(call, user))
-            await GrantClusterAsync(call, user.Name);
-        else if (lacksOwner)
-            Warn(
-                call,
-                "no user has rights for Kafka's protocol, which logctl and the console need; name a new one in RABBITMQ_DEFAULT_USER"
-            );
+        if (call.Catalog.IsFinalized && call.Users.HasPassword(user.Name))
+            await call.Catalog.ApplyAsync(mark);
+        if (
+            user.OwnsCluster
+            && !call.Users.Names.Any(name => call.Users.TagsOf(name).Contains(AmqpAccess.Administrator, StringComparer.Ordinal))
+        )
+            Warn(call, "no user has the administrator tag; to create one, set RABBITMQ_DEFAULT_USER to a new name");
     }
-
-    /// <summary>Its password must be the operator's. Rights on all topics would lift each limit that the definitions give it.</summary>
-    private static bool MayOwnCluster(ApiCall call, DefaultUser user) =>
-        (call.Users.HasInstalledPassword(user.Name) || RabbitHashes.Fits(call.Users.HashOf(user.Name) ?? [], user.Password))
-        && call.Users.TagsOf(user.Name).Contains(AmqpAccess.Administrator, StringComparer.Ordinal)
-        && !new PermissionCalls(call).HasNarrow(user.Name);
 
     /// <summary>The password comes last, so the next start completes what a crash has interrupted.</summary>
     private static async Task AddAsync(ApiCall call, DefaultUser user)
     {
-        await call.Users.ReplaceAsync([new UserCalls(call).PlanTags(user.Name, [AmqpAccess.Administrator], dropsPermissions: false)]);
-        await new PermissionCalls(call).GrantAllAsync(user.VirtualHost, user.Name);
-        if (user.OwnsCluster)
-            await GrantClusterAsync(call, user.Name);
+        await call.Catalog.ApplyAsync(
+            call.Users.EntryOf(user.Name),
+            UserCalls.TagsEntry(user.Name, user.Tags),
+            new(new(CatalogKind.Permission, user.Name, user.VirtualHost), user.Patterns)
+        );
+        if (user.OwnsCluster && !call.Catalog.IsFinalized)
+            await call.Catalog.ReplaceAclsAsync([], LegacyPermissions.AclsOfDefaultUser(user.Name));
         await call.Users.InstallPasswordsAsync([new(user.Name, RabbitHashes.Of(user.Password), user.Password)]);
-    }
-
-    private static Task GrantClusterAsync(ApiCall call, string user)
-    {
-        var all = UserDirectory.Allow(user, AclOperation.All, Acl.Wildcard);
-        var ofCluster = all with { Type = ResourceType.Cluster, Name = Resource.Cluster.Name };
-        return call.Users.ReplaceAsync([], [.. OfKafka.Select(type => all with { Type = type }), ofCluster]);
     }
 }
 
-/// <summary>The first user of a cluster: an administrator with all permissions in one virtual host.</summary>
+/// <summary>The first user of a cluster: by default an administrator with all permissions in one virtual host.</summary>
 /// <param name="Origin">The setting that an error names.</param>
 public sealed record DefaultUser(string Name, string Password, string VirtualHost, string Origin)
 {
     /// <summary>No setting names it, so the users of the definitions replace it.</summary>
     public bool IsImplied { get; init; }
 
-    /// <summary>It also gets all rights of Kafka's protocol, because no other user could grant them.</summary>
+    public required IReadOnlyList<string> Tags { get; init; }
+
+    /// <summary>Its permission, in the order of <see cref="PermissionKind"/>.</summary>
+    public required IReadOnlyList<string> Patterns { get; init; }
+
+    /// <summary>RabbitMQ settings alone enabled authentication, so the cluster has no superuser.</summary>
     public bool OwnsCluster { get; init; }
 
     public override string ToString() => Name;

@@ -40,6 +40,8 @@ internal readonly struct JsonInput(JsonElement element)
     public static string Short(string text) =>
         Encoding.UTF8.GetByteCount(text) <= byte.MaxValue ? text : throw Wrong(Excerpt.Of(text), "at most 255 bytes long");
 
+    public IEnumerable<string> Keys => element.ValueKind == JsonValueKind.Object ? element.EnumerateObject().Select(one => one.Name) : [];
+
     public JsonElement? Find(string name) =>
         element.ValueKind == JsonValueKind.Object && element.TryGetProperty(name, out var value) && value.ValueKind != JsonValueKind.Null
             ? value

@@ -71,7 +71,7 @@ internal static class Listing
             return null;
         if (call.Query("use_regex") != "true")
             return name => name.Contains(wanted, StringComparison.OrdinalIgnoreCase);
-        return new NamePattern(wanted, RegexOptions.IgnoreCase, call.Node.Time).IsMatch;
+        return new NamePattern($"(?i){wanted}").IsMatch;
     }
 
     private static (double Number, string Text) KeyOf(JsonNode? row, string[] path)

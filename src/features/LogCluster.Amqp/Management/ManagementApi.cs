@@ -25,9 +25,11 @@ internal static class ManagementApi
             if (request.Method == "GET" && call.Path is ["has-only-permissions"])
                 return ManagementResponse.Of(call.Users.HasOnlyPermissions(request.Caller.Principal.Name));
             new UserCalls(call).RequireTag();
-            await call.UntilAsync(() =>
-                call.Topology.Outage is { } outage ? throw new IOException(outage) : Task.FromResult(call.Topology.HasLease)
-            );
+            // Health checks and changes of credentials must work during such an outage too.
+            if (call.Path is not ["stopped-routes" or "upgrade-preview" or "users", ..])
+                await call.UntilAsync(() =>
+                    call.Topology.Outage is { } outage ? throw new IOException(outage) : Task.FromResult(call.Topology.HasLease)
+                );
             if (request.Method is "PUT" or "POST" && AdmitsBody(call))
                 await call.ReadBodyAsync();
             return await (request.Method is "GET" or "HEAD" ? ReadAsync(call) : ChangeAsync(call));
@@ -53,7 +55,10 @@ internal static class ManagementApi
             case ["policies", var host, ..]:
                 new PolicyCalls(call).RequireChange(host);
                 return true;
-            case ["users" or "permissions", ..]:
+            case ["operator-policies" or "vhost-limits" or "global-parameters" or "cluster-name", ..]:
+                call.RequireOnCluster(call.Path[0], AclOperation.AlterConfigs);
+                return true;
+            case ["users" or "permissions" or "topic-permissions" or "user-limits", ..]:
                 call.RequireOnCluster("users", AclOperation.Alter);
                 return true;
             case ["vhosts" or "definitions" or "all-configuration" or "definitions-check", ..] when call.IsAdministrator:
@@ -76,11 +81,16 @@ internal static class ManagementApi
         return call.Path switch
         {
             ["overview"] => call.One(await new ClusterCalls(call).OverviewAsync()),
-            ["cluster-name"] => call.One(new() { ["name"] = Handshake.ClusterName }),
+            ["cluster-name"] => call.One(new() { ["name"] = Handshake.ClusterNameOf(call.Node) }),
             ["version"] => ManagementResponse.Of(call.Node.Config.AmqpServerVersion!),
             ["auth"] => call.One(new() { ["oauth_enabled"] = false }),
-            ["global-parameters"] => call.Many([new ClusterCalls(call).Id], row => row),
-            ["global-parameters", ClusterCalls.IdParameter] => call.One(new ClusterCalls(call).Id),
+            ["global-parameters"] => call.Many(new ParameterCalls(call).Global, row => row),
+            ["global-parameters", var name] => call.One(new ParameterCalls(call).Global.FirstOrDefault(row => $"{row["name"]}" == name)),
+            ["parameters", .. { Length: <= 2 } rest] => call.Many(
+                new ParameterCalls(call).Visible(rest.ElementAtOrDefault(1), rest.FirstOrDefault()),
+                row => row
+            ),
+            ["vhost-limits" or "user-limits", .. { Length: <= 1 }] => call.Many(LimitsOf(call).Visible(host), row => row),
             ["whoami"] => call.One(new ClusterCalls(call).User),
             ["users"] => call.Many(new UserCalls(call).Visible(), new UserCalls(call).RowOf),
             ["users", "without-permissions"] => call.Many(
@@ -88,8 +98,13 @@ internal static class ManagementApi
                 new UserCalls(call).RowOf
             ),
             ["users", var user] => new UserCalls(call).Read(user),
-            ["users", var user, "permissions"] => new PermissionCalls(call).List(host: null, user),
-            ["permissions"] or ["vhosts", _, "permissions"] => new PermissionCalls(call).List(host, user: null),
+            ["users", var user, "permissions" or "topic-permissions"] => PermissionsOf(call, call.Path[^1]).List(host: null, user),
+            ["permissions" or "topic-permissions"] or ["vhosts", _, "permissions" or "topic-permissions"] => PermissionsOf(
+                    call,
+                    call.Path[^1]
+                )
+                .List(host, user: null),
+            ["topic-permissions", _, var user] => new PermissionCalls(call, isForTopics: true).List(host, user),
             ["permissions", _, var user] => call.One(new PermissionCalls(call).Visible(host, user).FirstOrDefault()),
             ["nodes"] => await new NodeCalls(call).ListAsync(),
             ["nodes", var name] => await new NodeCalls(call).ReadAsync(name),
@@ -112,8 +127,8 @@ internal static class ManagementApi
             ["bindings"] or ["bindings", _] => call.Many(new BindingCalls(call).Visible(host), row => row.ToJson()),
             ["bindings", _, "e", _, "q" or "e", _] => call.Many(new BindingCalls(call).Between(EndsOf(call)), row => row.ToJson()),
             ["bindings", _, "e", _, "q" or "e", _, var key] => call.One(new BindingCalls(call).Find(EndsOf(call), key)?.ToJson()),
-            ["policies"] or ["policies", _] => call.Many(new PolicyCalls(call).Visible(host), PolicyCalls.RowOf),
-            ["policies", _, var name] => new PolicyCalls(call).Read(host!, name),
+            ["policies" or "operator-policies", .. { Length: <= 1 }] => call.Many(PoliciesOf(call).Visible(host), PolicyCalls.RowOf),
+            ["policies" or "operator-policies", _, var name] => PoliciesOf(call).Read(host!, name),
             ["connections"] or ["vhosts", _, "connections"] => call.Many(
                 await new ConnectionCalls(call).VisibleAsync(host),
                 ConnectionCalls.RowOf
@@ -129,6 +144,9 @@ internal static class ManagementApi
             ["declared-exchanges"] => call.Many(call.Visible<AmqpExchange>(host: null), new ExchangeCalls(call).RowOf),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
             ["dead-letter-topics", var topic] => DeadLetterTargets.ListOrigins(call, topic),
+            ["stopped-routes"] => new OwnedRoutes(call).ListStopped(),
+            ["users", var user, "routes"] => new OwnedRoutes(call).ListDependingOn(user),
+            ["upgrade-preview"] => new ClusterCalls(call).PreviewUpgrade(),
             _ => MissingFeatures.Read(call),
         };
     }
@@ -138,7 +156,17 @@ internal static class ManagementApi
         {
             ("PUT", ["vhosts", var host]) => await new HostCalls(call).PutAndGrantAsync(host),
             ("DELETE", ["vhosts", var host]) => await new HostCalls(call).DeleteAsync(host),
-            (_, ["users" or "permissions", ..]) => await ChangeUsersAsync(call),
+            (var method and ("POST" or "DELETE"), ["vhosts", var host, "deletion", "protection"]) => await new HostCalls(call).ProtectAsync(
+                host,
+                isProtected: method == "POST"
+            ),
+            (var method and ("PUT" or "DELETE"), ["vhost-limits" or "user-limits", var subject, var name]) => await LimitsOf(call)
+                .ChangeAsync(subject, name, deletes: method == "DELETE"),
+            ("PUT", ["global-parameters", var name]) => await new ParameterCalls(call).PutGlobalAsync(name),
+            ("DELETE", ["global-parameters", var name]) => await new ParameterCalls(call).DeleteGlobalAsync(name),
+            ("PUT", ["cluster-name"]) => await new ParameterCalls(call).PutGlobalAsync(Handshake.ClusterNameKey.Name, field: "name"),
+            ("PUT", ["feature-flags", var name, "enable"]) => new ClusterCalls(call).EnableFeature(name),
+            (_, ["users" or "permissions" or "topic-permissions", ..]) => await ChangeUsersAsync(call),
             ("PUT", ["exchanges", var host, var name]) => await DeclareAsync(call, host, Unaliased(name), isQueue: false),
             ("PUT", ["queues", var host, var name]) => await DeclareAsync(call, host, name, isQueue: true),
             ("DELETE", [var kind and ("queues" or "exchanges"), var host, var name]) => await ChangeAsync(
@@ -153,10 +181,11 @@ internal static class ManagementApi
             ),
             ("POST", ["exchanges", var host, var name, "publish"]) => await new MessageCalls(call).PublishAsync(host, Unaliased(name)),
             ("POST", ["queues", var host, var name, "get"]) => await new MessageCalls(call).GetAsync(host, name),
+            ("POST", ["queues", var host, var name, "skip"]) => await new MessageCalls(call).SkipAsync(host, name),
             ("POST", ["bindings", _, "e", _, "q" or "e", _]) => await new BindingCalls(call).AddAsync(EndsOf(call)),
             ("DELETE", ["bindings", _, "e", _, "q" or "e", _, var key]) => await new BindingCalls(call).DeleteAsync(EndsOf(call), key),
-            ("PUT", ["policies", var host, var name]) => await new PolicyCalls(call).SetAsync(host, name, call.Body),
-            ("DELETE", ["policies", var host, var name]) => await new PolicyCalls(call).DeleteAsync(host, name),
+            ("PUT", ["policies" or "operator-policies", var host, var name]) => await PoliciesOf(call).SetAsync(host, name, call.Body),
+            ("DELETE", ["policies" or "operator-policies", var host, var name]) => await PoliciesOf(call).DeleteAsync(host, name),
             ("DELETE", ["connections", var name]) => await new ConnectionCalls(call).CloseAsync(name),
             ("DELETE", ["connections", "username", var user]) => await new ConnectionCalls(call).CloseOfUserAsync(user),
             ("POST", ["definitions" or "all-configuration"] or ["definitions", _]) => await new DefinitionCalls(
@@ -177,8 +206,12 @@ internal static class ManagementApi
             ("DELETE", ["users", var user]) when !call.Users.Exists(user) => ManagementResponse.Missing,
             ("DELETE", ["users", var user]) => await new UserCalls(call).DeleteAsync([user]),
             ("POST", ["users", "bulk-delete"]) => await new UserCalls(call).DeleteAsync(call.Body.Names("users")),
-            ("PUT", ["permissions", var host, var user]) => await new PermissionCalls(call).PutAsync(host, user, call.Body),
-            ("DELETE", ["permissions", var host, var user]) => await new PermissionCalls(call).DeleteAsync(host, user),
+            ("DELETE", ["topic-permissions", var host, var user, var exchange]) => await new PermissionCalls(
+                call,
+                isForTopics: true
+            ).DeleteAsync(host, user, exchange),
+            ("PUT", [not "users" and var kind, var host, var user]) => await PermissionsOf(call, kind).PutAsync(host, user, call.Body),
+            ("DELETE", [not "users" and var kind, var host, var user]) => await PermissionsOf(call, kind).DeleteAsync(host, user),
             _ => MissingFeatures.Change(call),
         };
         await call.SpreadMetadataAsync();
@@ -205,6 +238,12 @@ internal static class ManagementApi
         await call.AsClientAsync(entry.VirtualHost, client => change(client, entry));
         return ManagementResponse.Done;
     }
+
+    private static PermissionCalls PermissionsOf(ApiCall call, string segment) => new(call, isForTopics: segment == "topic-permissions");
+
+    private static PolicyCalls PoliciesOf(ApiCall call) => new(call, isOperator: call.Path[0] == "operator-policies");
+
+    private static LimitCalls LimitsOf(ApiCall call) => new(call, isOfUsers: call.Path[0] == "user-limits");
 
     private static BindingRow EndsOf(ApiCall call) =>
         new(call.Existing(call.Path[1]), Unaliased(call.Path[3]), call.Path[5], IsToQueue: call.Path[4] == "q");

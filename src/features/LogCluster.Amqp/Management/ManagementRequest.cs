@@ -17,6 +17,9 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
     /// </summary>
     public Func<Task<ReadOnlyMemory<byte>>> ReadBodyAsync { get; init; } = () => Task.FromResult(ReadOnlyMemory<byte>.Empty);
 
+    /// <summary>Whether logctl or the console sent it. Their users need no tag for what their permissions allow.</summary>
+    public bool IsFromTool { get; init; }
+
     /// <summary>The AMQP listeners of this node.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Listeners { get; init; } = [];
 

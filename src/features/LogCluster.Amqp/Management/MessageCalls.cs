@@ -58,6 +58,26 @@ internal sealed class MessageCalls(ApiCall call)
         return ManagementResponse.Written(json => json.WriteRows(messages.Select(message => RowOf(message, shownBytesMax, allowsText))));
     }
 
+    /// <summary>Our own call: a <see cref="MessageSkip"/>. It responds with the names of the queues that receive the message.</summary>
+    public async Task<ManagementResponse> SkipAsync(string host, string queue)
+    {
+        call.Catalog.RequireFinalized("skipping into a dead-letter exchange");
+        var target = call.Body.Find("target") is null ? null : call.Body.Name("target");
+        var request = new SkipRequest(
+            queue,
+            call.Body.Number<int>("partition", 0),
+            call.Body.Number<long>("offset"),
+            target,
+            call.Body.Flag("discard"),
+            call.Body.Flag("dry_run")
+        );
+        var names = new JsonArray();
+        await call.AsClientAsync(call.Existing(host), async client =>
+            names = (await client.SkipAsync(request)).Select(one => one.Name).ToJson()
+        );
+        return ManagementResponse.Of(names);
+    }
+
     private static JsonObject RowOf(FetchedMessage taken, uint shownBytesMax, bool allowsText)
     {
         var message = taken.Message;

@@ -13,12 +13,9 @@ internal static class MissingFeatures
     {
         var (isList, host) = call.Path switch
         {
-            ["vhost-limits" or "operator-policies" or "federation-links" or "shovels" or "topic-permissions"] => (true, null),
-            ["vhost-limits" or "operator-policies" or "federation-links" or "shovels", var name] => (true, name),
-            ["parameters" or "user-limits" or "extensions" or "deprecated-features"] => (true, null),
-            ["parameters" or "user-limits", _] or ["deprecated-features", "used"] or ["users", _, "topic-permissions"] => (true, null),
-            ["parameters", _, var name] => (true, name),
-            ["vhosts", var name, "topic-permissions"] => (true, name),
+            ["federation-links" or "shovels" or "extensions" or "deprecated-features"] or ["deprecated-features", "used"] => (true, null),
+            ["federation-links" or "shovels", var name] => (true, name),
+
             ["stream", "connections" or "publishers" or "consumers", .. var rest] when rest.Length <= 1 => (true, rest.FirstOrDefault()),
             _ => (false, (string?)null),
         };
@@ -30,13 +27,10 @@ internal static class MissingFeatures
     public static ManagementResponse Change(ApiCall call) =>
         call.Path switch
         {
-            ["vhost-limits" or "user-limits", ..] => throw Refusal("such limits: use logctl quotas and logctl tenants"),
-            ["operator-policies", ..] => throw Refusal("operator policies: use a policy"),
             ["parameters", ..] => throw Refusal("shovels, federation or other components with parameters"),
-            ["global-parameters" or "cluster-name", ..] => throw Refusal("global parameters that can change"),
-            ["topic-permissions", ..] => throw Refusal("permissions by routing key"),
-            ["rebalance", "queues"] => throw Refusal("such call: the cluster balances its leaders by itself"),
-            ["vhosts", _, "deletion", "protection"] => throw Refusal("protection from deletion: withhold ALTER_CONFIGS on the cluster"),
+            // The cluster balances its leaders by itself, so there is nothing to change.
+            ["rebalance", "queues"] when call.Node.Config.AutoLeaderRebalanceEnable => ManagementResponse.Done,
+            ["rebalance", "queues"] => throw Refusal("such call: use logctl rebalance"),
             _ => ManagementResponse.Error(405, "method_not_allowed", "LogCluster does not serve this call."),
         };
 

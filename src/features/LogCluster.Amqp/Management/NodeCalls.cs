@@ -45,6 +45,8 @@ internal sealed class NodeCalls(ApiCall call)
             ["name"] = ApiCall.NameOf(broker.Id),
             ["type"] = "disc",
             ["running"] = !broker.IsFenced,
+            // A node that is cut off is fenced instead of running on separately.
+            ["partitions"] = new JsonArray(),
             ["being_drained"] = broker.IsInControlledShutdown,
         };
         if (residentBytes.TryGetValue(broker.Id, out var bytes))

@@ -1,160 +1,135 @@
 using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
-using LogCluster.Rules;
+using LogCluster.Rules.Patterns;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>
-/// RabbitMQ's permissions, as ACLs with <see cref="AmqpAclNames"/>. One ACL on the empty name opens the virtual host. Tools compare the
-/// patterns that they read with those that they wrote, so a further ACL keeps each spelling that would not come back by itself.
-/// </summary>
-internal sealed class PermissionCalls(ApiCall call)
+/// <summary>Lists and changes permissions or topic permissions. A null virtual host, user or exchange stands for all.</summary>
+internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
 {
-    private static readonly (string Name, AclOperation[] Operations)[] Kinds =
-    [
-        ("configure", [AclOperation.Create, AclOperation.Delete]),
-        ("write", [AclOperation.Write]),
-        ("read", [AclOperation.Read]),
-    ];
-
-    private UserDirectory Users => call.Users;
-
-    /// <summary>Whether the patterns of a permission match every name.</summary>
-    public static bool IsFull(JsonInput json) =>
-        Array.TrueForAll(Kinds, kind => PermissionPattern.Parse(json.Text(kind.Name)).Contains(NameRange.All));
-
-    /// <param name="host">Null for all.</param>
-    /// <param name="user">Null for all.</param>
-    public ManagementResponse List(string? host, string? user) =>
-        user is not null && !new UserCalls(call).IsVisible(user) ? ManagementResponse.Missing : call.Many(Visible(host, user), row => row);
-
-    /// <inheritdoc cref="List"/>
-    public List<JsonObject> Visible(string? host, string? user)
-    {
-        Users.RequireReading();
-        var hosts = call.Hosts(host);
-        var users = user is not null
-            ? [user]
-            : Users.AllGrants.Select(acl => Principal.TryParse(acl.Principal)!.Name).Distinct(StringComparer.Ordinal);
-        return
-        [
-            .. from name in users.Where(Users.Exists).Where(Users.MaySee).Order(StringComparer.Ordinal)
-            from virtualHost in hosts
-            let acls = AclsOf(name, virtualHost)
-            where acls.Count > 0
-            select RowOf(name, virtualHost, acls),
-        ];
-    }
-
-    /// <summary>Throws what <see cref="PutAsync"/> would, if the user and the virtual host exist. Returns the ACLs.</summary>
-    public List<Acl> Check(string host, string user, JsonInput json)
-    {
-        Users.RequireChange(user);
-        var acls = Plan(host, user, kind => json.Text(kind));
-        if (!IsFull(json))
-            RequireLimitable(user);
-        return acls;
-    }
-
-    public async Task<ManagementResponse> PutAsync(string host, string user, JsonInput json)
-    {
-        var change = PlanChange(host, user, json);
-        await Users.ReplaceAsync([change]);
-        return ManagementResponse.Stored(isNew: change.Present is []);
-    }
-
-    public AclChange PlanChange(string host, string user, JsonInput json)
-    {
-        var wanted = Check(host, user, json);
-        return call.HasHost(host) && Users.Exists(user) ? new(AclsOf(user, host), wanted) : throw NoSuchPair;
-    }
+    private const int PatternLengthMax = 8_000;
+    private const string NoKey = "(?!)";
 
     public static AmqpException NoSuchPair => AmqpException.Precondition("vhost_or_user_not_found");
 
-    /// <summary>The caller checks the rights.</summary>
-    public Task GrantAllAsync(string host, string user) => Users.ReplaceAsync(AclsOf(user, host), Plan(host, user, _ => ".*"));
+    private UserDirectory Users => call.Users;
 
-    /// <summary>Whether some permission of the user leaves out a name.</summary>
-    public bool HasNarrow(string user) =>
-        call.Scope(host: null).Any(host => AclsOf(user, host) is [_, ..] acls && Plan(host, user, _ => ".*").Except(acls).Any());
+    private CatalogKind Kind => isForTopics ? CatalogKind.TopicPermission : CatalogKind.Permission;
 
-    public async Task<ManagementResponse> DeleteAsync(string host, string user)
+    /// <summary>The JSON names of the patterns, in their stored order.</summary>
+    private IEnumerable<string> Fields => Enum.GetValues<PermissionKind>().SkipLast(isForTopics ? 1 : 0).Select(AclWords.Of);
+
+    /// <summary>Returns whether all patterns are one of the usual spellings that match every name.</summary>
+    public bool IsFull(JsonInput json) => Fields.All(field => json.Text(field).TrimStart('^').TrimEnd('$') is ".*" or ".+");
+
+    public ManagementResponse List(string? host, string? user) =>
+        user is not null && (!new UserCalls(call).IsVisible(user) || (host is not null && Visible(host, user) is []))
+            ? ManagementResponse.Missing
+            : call.Many(Visible(host, user), row => row);
+
+    public List<JsonObject> Visible(string? host, string? user)
+    {
+        Users.RequireReading();
+        var hosts = call.Scope(host);
+        return
+        [
+            .. Find(user)
+                .Where(entry => hosts.Contains(entry.Key.VirtualHost) && Users.Exists(entry.Key.User) && Users.MaySee(entry.Key.User))
+                .Select(RowOf),
+        ];
+    }
+
+    /// <summary>Validates a permission, whose user and virtual host need not exist yet. Throws <see cref="AmqpException"/>.</summary>
+    public CatalogEntry Check(string host, string user, JsonInput json)
     {
         Users.RequireChange(user);
-        if (AclsOf(user, host) is not [_, ..] present)
+        foreach (var field in Fields)
+        {
+            if (json.Text(field).Length > PatternLengthMax)
+                throw AmqpException.Precondition($"the {field} pattern exceeds {PatternLengthMax} characters");
+            if (!BoundedRegex.TryParse(json.Text(field), out _, out var error))
+                throw AmqpException.Precondition($"the {field} pattern is not a valid regular expression: {error.TrimEnd('.')}");
+        }
+        if (!IsFull(json))
+            RequireLimitable(user);
+        return call.Catalog.Checked(new(KeyOf(host, user, json), [.. Fields.Select(field => json.Text(field))]));
+    }
+
+    public CatalogEntry[] Plan(string host, string user, JsonInput json) =>
+        Check(host, user, json) is var entry && call.HasHost(host) && Users.Exists(user) ? [Users.EntryOf(user), entry] : throw NoSuchPair;
+
+    public async Task<ManagementResponse> PutAsync(string host, string user, JsonInput json)
+    {
+        var isNew = call.Catalog.Current.Find(KeyOf(host, user, json)) is null;
+        CatalogEntry[] changes;
+        try
+        {
+            changes = Plan(host, user, json);
+        }
+        catch (AmqpException e) when (e.Code == ReplyCode.PreconditionFailed && !isNew)
+        {
+            throw AmqpException.Precondition(e.Message + await RevokeAsync(host, user, json));
+        }
+        await call.Catalog.ApplyAsync(changes);
+        return ManagementResponse.Stored(isNew);
+    }
+
+    /// <summary>
+    /// Fails closed after a rejected permission, which may have been meant to narrow the previous one. Removing a topic permission would
+    /// allow every key, so it denies them instead. Returns a clause to append to the error; empty if nothing changed.
+    /// </summary>
+    public async Task<string> RevokeAsync(string host, string user, JsonInput json)
+    {
+        var change =
+            isForTopics && call.Catalog.IsFinalized
+                ? new(KeyOf(host, user, json), NoKey, NoKey)
+                : CatalogEntry.Removal(new(CatalogKind.Permission, user, host));
+        if (
+            !call.HasHost(host)
+            || !Users.Exists(user)
+            || !Users.MayChange(user)
+            || Users.IsBeyondPermissions(user)
+            || call.Catalog.Current.Reflects(change)
+        )
+            return "";
+        await call.Catalog.ApplyAsync(change);
+        return $"; the previous permission of user '{user}' in vhost '{host}' was revoked";
+    }
+
+    public async Task<ManagementResponse> DeleteAsync(string host, string user, string? exchange = null)
+    {
+        Users.RequireChange(user);
+        var present = Find(user).Where(entry => entry.Key.VirtualHost == host).ToList();
+        if (present is [])
             return ManagementResponse.Missing;
-        RequireLimitable(user);
-        await Users.ReplaceAsync(present, []);
+        if (!isForTopics)
+            RequireLimitable(user);
+        await call.Catalog.RemoveAsync(present.Where(entry => exchange is null || entry.Key.Name == exchange));
         return ManagementResponse.Done;
     }
 
-    /// <summary>Otherwise they would return with a new virtual host of this name. The caller checks the rights.</summary>
-    public Task DeleteAllAsync(string host) => Users.ReplaceAsync(Users.AllGrants.FindAll(acl => IsOf(host, acl)), []);
+    private IEnumerable<CatalogEntry> Find(string? user) =>
+        user is null ? call.Catalog.All(Kind) : call.Catalog.Current.EntriesOf(user).Where(entry => entry.Key.Kind == Kind);
 
-    private static bool IsOf(string host, Acl acl) =>
-        acl.Name.StartsWith(AmqpAclNames.Of(host), StringComparison.Ordinal)
-        || acl.Name.StartsWith(AmqpAclNames.OfPatterns(host), StringComparison.Ordinal);
+    private CatalogKey KeyOf(string host, string user, JsonInput json) => new(Kind, user, host, isForTopics ? json.Name("exchange") : "");
 
-    private static List<Acl> Plan(string host, string user, Func<string, string> patternOf)
+    private JsonObject RowOf(CatalogEntry entry)
     {
-        List<Acl> acls = [UserDirectory.Allow(user, AclOperation.Describe, AmqpAclNames.Of(host))];
-        foreach (var (kind, operations) in Kinds)
-        {
-            var text = patternOf(kind);
-            var ranges = PermissionPattern.Parse(text);
-            acls.AddRange(
-                from range in ranges
-                from operation in operations
-                select UserDirectory.Allow(user, operation, AmqpAclNames.Of(host, range.Text), range.IsPrefix)
-            );
-            if (text != PermissionPattern.TextOf(ranges))
-                acls.Add(UserDirectory.Allow(user, AclOperation.Describe, $"{AmqpAclNames.OfPatterns(host)}{kind}:{text}"));
-        }
-
-        return acls;
-    }
-
-    private static JsonObject RowOf(string user, string host, List<Acl> acls)
-    {
-        var row = new JsonObject { ["user"] = user, ["vhost"] = host };
-        foreach (var (kind, operations) in Kinds)
-        {
-            var ranges = Below(AmqpAclNames.Of(host), acls.Where(acl => Array.Exists(operations, acl.Covers))).ToHashSet();
-            // Somebody may have changed the ACLs by hand since.
-            var spelling = Below($"{AmqpAclNames.OfPatterns(host)}{kind}:", acls)
-                .Select(name => name.Text)
-                .FirstOrDefault(text => Means(text, ranges));
-            row[kind] = spelling ?? PermissionPattern.TextOf(ranges);
-        }
-
+        var row = new JsonObject { ["user"] = entry.Key.User, ["vhost"] = entry.Key.VirtualHost };
+        if (isForTopics)
+            row["exchange"] = entry.Key.Name;
+        foreach (var (field, pattern) in Fields.Zip(entry.Values).Reverse())
+            row[field] = pattern;
         return row;
-    }
-
-    private static IEnumerable<NameRange> Below(string prefix, IEnumerable<Acl> acls) =>
-        from acl in acls
-        where acl.Name.StartsWith(prefix, StringComparison.Ordinal)
-        select new NameRange(acl.Name[prefix.Length..], acl.Pattern == PatternType.Prefixed);
-
-    private static bool Means(string pattern, HashSet<NameRange> ranges)
-    {
-        try
-        {
-            return ranges.SetEquals(PermissionPattern.Parse(pattern));
-        }
-        catch (AmqpException)
-        {
-            return false;
-        }
     }
 
     private void RequireLimitable(string user)
     {
         if (Users.IsBeyondPermissions(user))
             throw AmqpException.Precondition(
-                $"no permission can limit '{user}', who is a super user or has an ACL for all topics; use another user"
+                $"no permission can limit '{user}', who is a superuser or has an ACL for all topics; use another user"
             );
     }
-
-    private List<Acl> AclsOf(string user, string host) => Users.GrantsOf(user).FindAll(acl => IsOf(host, acl));
 }

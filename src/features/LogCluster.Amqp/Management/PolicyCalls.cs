@@ -7,13 +7,20 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>Policies. They reach the queues of all users, so they count as settings of the cluster, except for a policymaker.</summary>
-internal sealed class PolicyCalls(ApiCall call)
+/// <param name="isOperator">Selects operator policies, which a policymaker may read but not change.</param>
+internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
 {
-    public static JsonObject RowOf(PolicyRecord policy) =>
+    public static JsonObject RowOf(PolicyRecord policy)
+    {
+        var row = ValueOf(policy);
+        row.Insert(0, "vhost", policy.VirtualHost);
+        row.Insert(1, "name", policy.Name);
+        return row;
+    }
+
+    public static JsonObject ValueOf(PolicyRecord policy) =>
         new()
         {
-            ["vhost"] = policy.VirtualHost,
-            ["name"] = policy.Name,
             ["pattern"] = policy.Pattern,
             ["apply-to"] = policy.ApplyTo,
             ["definition"] = new FieldTable(policy.Definition).ToJson(),
@@ -34,7 +41,7 @@ internal sealed class PolicyCalls(ApiCall call)
 
     public void RequireChange(string host)
     {
-        if (!IsPolicymakerIn(host))
+        if (isOperator || !IsPolicymakerIn(host))
             call.RequireOnCluster("policies", AclOperation.AlterConfigs);
     }
 
@@ -42,19 +49,23 @@ internal sealed class PolicyCalls(ApiCall call)
     {
         // First, because the check of a policy compiles its pattern.
         RequireChange(host);
+        if (isOperator)
+            call.Catalog.RequireFinalized("an operator policy");
         var policy = new PolicyRecord
         {
+            IsOperator = isOperator,
             VirtualHost = host,
             Name = name,
             Pattern = json.Text("pattern"),
             ApplyTo = json.Name("apply-to", "all"),
             Priority = json.Number<int>("priority", 0),
             Definition = json.Table("definition").Bytes,
-            Owner = call.Permissions.AsOwner,
+            Owner = call.Permissions.AsOwner(isUnderPermission: call.IsAdministrator || IsPolicymakerIn(host)),
             RestsOnTag =
                 call.Request.Caller != AmqpAccess.Installer && !call.Permissions.Allows(AclOperation.AlterConfigs, Resource.Cluster),
         };
         AmqpPolicy.Check(policy);
+        new AmqpPolicy(policy).CheckCost(call.Topology.Destinations);
         if (
             new FieldTable(policy.Definition).Find(QueueOptions.RetryTypeKey) is not null
             && !QueueBehavior.OfNewQueue(call.Node).FollowsRabbit43
@@ -68,7 +79,7 @@ internal sealed class PolicyCalls(ApiCall call)
         var isNew = FindForChange(host, name) is null;
         var policy = Checked(host, name, json);
         await call.ChangeAsync(policy);
-        call.Permissions.Audit($"set the policy {RowOf(policy).ToJsonString()}");
+        call.Permissions.Audit($"set the {(isOperator ? "operator " : "")}policy {RowOf(policy).ToJsonString()}");
         return ManagementResponse.Stored(isNew);
     }
 
@@ -98,7 +109,7 @@ internal sealed class PolicyCalls(ApiCall call)
         [
             .. call
                 .Topology.Policies.Select(policy => policy.Record)
-                .Where(policy => hosts.Contains(policy.VirtualHost))
+                .Where(policy => hosts.Contains(policy.VirtualHost) && policy.IsOperator == isOperator)
                 .OrderBy(policy => (policy.VirtualHost, policy.Name)),
         ];
     }

@@ -46,7 +46,7 @@ internal sealed class QueueCalls(ApiCall call)
     /// <param name="scope">The rest of its path, with a virtual host and a pattern for names.</param>
     public async Task<ManagementResponse> CheckLeadersAsync(string[] scope)
     {
-        var pattern = scope is [.., "pattern", var text] ? new NamePattern(text, RegexOptions.None, call.Node.Time) : null;
+        var pattern = scope is [.., "pattern", var text] ? new NamePattern(text) : null;
         var hosts = pattern is null ? scope : scope[..^2];
         if (hosts is not (["all-vhosts"] or ["vhost", _]))
             return ManagementResponse.Missing;
@@ -80,6 +80,14 @@ internal sealed class QueueCalls(ApiCall call)
         });
     }
 
+    /// <summary>Merges both policies: the lower of two limits applies, and otherwise the operator policy.</summary>
+    private static FieldTable EffectivePolicyOf(AmqpQueue queue) =>
+        FieldTable.Of(
+            new[] { queue.OperatorPolicy, queue.Policy }
+                .SelectMany(policy => policy?.Definition.Fields ?? [])
+                .GroupBy(field => field.Name, (_, same) => same.MinBy(field => (ulong)(field.Integer ?? 0)), StringComparer.Ordinal)
+        );
+
     private static JsonObject StorageOf(AmqpQueue queue) =>
         new()
         {
@@ -98,7 +106,8 @@ internal sealed class QueueCalls(ApiCall call)
         row["exclusive"] = !queue.Record.Connection.IsZero;
         row["state"] = isRunning ? "running" : "down";
         row["policy"] = queue.Policy?.Record.Name;
-        row["effective_policy_definition"] = new FieldTable(queue.Policy?.Record.Definition ?? default).ToJson();
+        row["operator_policy"] = queue.OperatorPolicy?.Record.Name;
+        row["effective_policy_definition"] = EffectivePolicyOf(queue).ToJson();
         row["topic"] = queue.IsInMemory ? null : queue.Record.Topic;
         row["group"] = queue.IsInMemory ? null : queue.Record.Resource;
         if (queue.Options.DeadLetterExchange is [_, ..] exchange && call.Topology.FindExchange(queue.VirtualHost, exchange) is null)

@@ -2,6 +2,7 @@ using System.Buffers.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
@@ -9,13 +10,11 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Users with their passwords and tags. Each is a SCRAM user of the cluster, and a tag is an ACL.</summary>
+/// <summary>Users with their passwords and tags. Each is a SCRAM user of the cluster.</summary>
 internal sealed class UserCalls(ApiCall call)
 {
     private const int TagsMax = 32;
     private const string Sha256 = "rabbit_password_hashing_sha256";
-
-    private static readonly string[] TagsOfApi = ["management", "policymaker", "monitoring", AmqpAccess.Administrator];
 
     private UserDirectory Users => call.Users;
 
@@ -24,8 +23,9 @@ internal sealed class UserCalls(ApiCall call)
     {
         if (
             !call.Permissions.IsUnlimited
-            && Users.HashOf(call.Request.Caller.Principal.Name) is not null
-            && !Array.Exists(TagsOfApi, call.Permissions.HasTag)
+            && !call.Request.IsFromTool
+            && Users.NeedsTag(call.Request.Caller.Principal.Name)
+            && !AmqpCatalog.ManagementTags.Any(call.Permissions.HasTag)
         )
             throw new AmqpException(ReplyCode.AccessRefused, "Not management user");
     }
@@ -55,7 +55,7 @@ internal sealed class UserCalls(ApiCall call)
         }
 
         row["tags"] = Users.TagsOf(user).ToJson();
-        row["limits"] = new JsonObject();
+        row["limits"] = new LimitCalls(call, isOfUsers: true).ValuesOf(user);
         return row;
     }
 
@@ -63,14 +63,13 @@ internal sealed class UserCalls(ApiCall call)
     public byte[]? Check(string user, JsonInput json)
     {
         Users.RequireChange(user);
-        if (!json.Table("limits").Bytes.IsEmpty)
-            throw AmqpException.Precondition("a user has no limits; use its quotas instead");
+        _ = new LimitCalls(call, isOfUsers: true).Plan(user, json.Inner("limits"));
         if (json.Words("tags").Count > TagsMax)
             throw AmqpException.Precondition($"a user has at most {TagsMax} tags");
         if (call.Node.Runtime.Authentication.HasPlainUser(user) && (json.Find("password") ?? json.Find("password_hash")) is not null)
             throw AmqpException.Precondition($"the password of '{user}' is in the configuration of the node, and would still work");
         var hash = HashIn(json);
-        return user == Handshake.Guest && !call.AdmitsGuest && !Users.Exists(user) && RabbitHashes.Fits(hash ?? [], user)
+        return user == Handshake.Guest && !call.AdmitsGuest && !Users.HasPassword(user) && RabbitHashes.Fits(hash ?? [], user)
             ? throw AmqpException.Precondition("RabbitMQ admits guest only on loopback, but here anybody could use its usual password")
             : hash;
     }
@@ -95,10 +94,10 @@ internal sealed class UserCalls(ApiCall call)
                 PresentHashOf(one) is var present && RabbitHashes.Fits(present, one.Clear ?? "") ? one with { Hash = present } : one
             )
             .ToLookup(one =>
-                Users.Exists(one.User) && !one.Hash.AsSpan().SequenceEqual(PresentHashOf(one)) && !Users.HasInstalledPassword(one.User)
+                Users.HasPassword(one.User) && !one.Hash.AsSpan().SequenceEqual(PresentHashOf(one)) && !Users.HasInstalledPassword(one.User)
             );
         // An earlier file may have had only the hash.
-        var incomplete = isKept[false].Where(one => one.Clear is not null && Users.Exists(one.User)).ToList();
+        var incomplete = isKept[false].Where(one => one.Clear is not null && Users.HasPassword(one.User)).ToList();
         await Users.InstallPasswordsAsync([.. isKept[false]]);
         foreach (var (user, _, clear) in incomplete)
             await Users.CompletePasswordAsync(user, clear!);
@@ -107,11 +106,8 @@ internal sealed class UserCalls(ApiCall call)
         byte[] PresentHashOf(NewPassword password) => Users.HashOf(password.User) ?? [];
     }
 
-    public AclChange PlanTags(string user, List<string> tags, bool dropsPermissions) =>
-        new(
-            Users.GrantsOf(user).FindAll(acl => dropsPermissions || UserDirectory.IsTag(acl)),
-            tags.ConvertAll(tag => UserDirectory.Allow(user, AclOperation.Describe, AmqpAclNames.TagStart + tag))
-        );
+    public static CatalogEntry TagsEntry(string user, IReadOnlyList<string> tags) =>
+        tags is [] ? CatalogEntry.Removal(new(CatalogKind.Tags, user)) : new(new(CatalogKind.Tags, user), tags);
 
     /// <summary>
     /// Sets the tags, and returns the passwords to set. A new user inherits no permission of a former one. The passwords come last, so no
@@ -119,18 +115,24 @@ internal sealed class UserCalls(ApiCall call)
     /// </summary>
     private async Task<List<NewPassword>> PrepareAsync(List<(string User, JsonInput Json)> users)
     {
-        var (tags, passwords) = (new List<AclChange>(), new List<NewPassword>());
+        var (changes, passwords) = (new List<CatalogEntry>(), new List<NewPassword>());
         foreach (var (user, json) in users)
         {
             var (hash, isNew) = (Check(user, json), !Users.Exists(user));
-            tags.Add(PlanTags(user, json.Words("tags"), dropsPermissions: isNew));
+            if (isNew)
+                changes.AddRange(call.Catalog.Current.EntriesOf(user).Select(entry => CatalogEntry.Removal(entry.Key)));
+            changes.AddRange([
+                Users.EntryOf(user),
+                TagsEntry(user, json.Words("tags")),
+                .. new LimitCalls(call, isOfUsers: true).Plan(user, json.Inner("limits")),
+            ]);
             if (hash is not null || isNew)
                 passwords.Add(
                     new(user, hash ?? RabbitHashes.OfNoPassword(), json.Text("password", "") is { Length: > 0 } clear ? clear : null)
                 );
         }
 
-        await Users.ReplaceAsync(tags);
+        await call.Catalog.ApplyAsync(changes);
         return passwords;
     }
 
@@ -142,7 +144,9 @@ internal sealed class UserCalls(ApiCall call)
             throw AmqpException.Precondition($"the user '{configured}' is in the configuration of the node");
         foreach (var user in users.FindAll(Users.Exists))
         {
-            await Users.ReplaceAsync(Users.GrantsOf(user), []);
+            // The controller removes catalog entries together with the last credential.
+            if (!call.Catalog.IsFinalized || !Users.HasPassword(user))
+                await call.Catalog.RemoveAsync(call.Catalog.Current.EntriesOf(user));
             await Users.DeletePasswordAsync(user);
             await Users.DeleteTokensAsync(user);
         }

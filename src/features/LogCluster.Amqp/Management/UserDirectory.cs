@@ -14,16 +14,12 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// The SCRAM users and the ACLs of the cluster, as one call of the API reads and changes them. The tag administrator is no right on the
-/// cluster, so the node makes each change in its own name, after <see cref="RequireChange(string)"/>. A change completes when this node has
-/// it.
+/// Reads users and changes their credentials for one API call. The administrator tag need not grant any Kafka permission, so the node
+/// makes each change in its own name, after <see cref="RequireChange(string)"/>. A change completes when this node has applied it.
 /// </summary>
 internal sealed class UserDirectory(ApiCall call)
 {
     private const int SaltBytes = 32;
-
-    /// <summary>The most ACLs or passwords in one request. Each request about ACLs makes the nodes index all of them again.</summary>
-    private const int RequestEntriesMax = 1_000;
 
     private (AclImage Of, ILookup<string, Acl> Acls)? _byPrincipal;
 
@@ -35,8 +31,9 @@ internal sealed class UserDirectory(ApiCall call)
         : Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel ? "the upgrade of the cluster is not finalized"
         : null;
 
-    /// <summary>The users with a password in the metadata.</summary>
-    public IEnumerable<string> Names => Image.Credentials.Users.Keys;
+    /// <summary>The users in the metadata. A restore without the backup key leaves them without passwords.</summary>
+    public IEnumerable<string> Names =>
+        Image.Credentials.Users.Keys.Union(call.Catalog.All(CatalogKind.User).Select(entry => entry.Key.User), StringComparer.Ordinal);
 
     /// <summary>The caller has the right of Kafka's protocol to change any user.</summary>
     private bool MayChangeAll =>
@@ -44,41 +41,31 @@ internal sealed class UserDirectory(ApiCall call)
 
     private MetadataImage Image => call.Node.Image;
 
-    public static Acl Allow(string user, AclOperation operation, string name, bool isPrefix = false) =>
-        new(
-            ResourceType.Topic,
-            name,
-            isPrefix ? PatternType.Prefixed : PatternType.Literal,
-            $"{Principal.User(user)}",
-            Acl.Wildcard,
-            operation,
-            PermissionType.Allow
-        );
+    private AmqpCatalog Catalog => call.Catalog.Current;
 
-    public static bool IsTag(Acl acl) => acl.Name.StartsWith(AmqpAclNames.TagStart, StringComparison.Ordinal);
+    public bool Exists(string user) => HasPassword(user) || IsRabbitUser(user);
 
-    public bool Exists(string user) => Image.Credentials.Users.ContainsKey(user) || call.Node.Runtime.Authentication.HasPlainUser(user);
+    public bool HasPassword(string user) =>
+        Image.Credentials.Users.ContainsKey(user) || call.Node.Runtime.Authentication.HasPlainUser(user);
 
-    /// <summary>Null unless this API has set all passwords of the user.</summary>
-    public byte[]? HashOf(string user) =>
-        Image.Credentials.Users.GetValueOrDefault(user)?.Values.ToList() is [var first, ..] all
-        && all.TrueForAll(one => one.RabbitHash is [_, ..])
-            ? first.RabbitHash
-            : null;
+    /// <summary>Returns whether the user was created by this API, or has been given tags or permissions.</summary>
+    public bool IsRabbitUser(string user) => Catalog.HasUser(user);
 
-    /// <summary>Its permissions and tags. A denial is none of them, so it outlasts each change.</summary>
-    public List<Acl> GrantsOf(string user) => [.. AclsOf(user).Where(IsGrant)];
+    /// <summary>Returns the entry that makes a user a RabbitMQ user. It accompanies each of its other entries.</summary>
+    public CatalogEntry EntryOf(string user) => Catalog.Find(new(CatalogKind.User, user)) ?? new(new(CatalogKind.User, user));
 
-    public List<Acl> AllGrants => [.. Image.Acls.ById.Values.Where(IsGrant)];
+    /// <inheritdoc cref="CredentialsImage.RabbitHashOf"/>
+    public byte[]? HashOf(string user) => Image.Credentials.RabbitHashOf(user);
 
-    public List<string> TagsOf(string user) =>
-        [
-            .. GrantsOf(user)
-                .Where(IsTag)
-                .Select(acl => acl.Name[AmqpAclNames.TagStart.Length..])
-                .Distinct(StringComparer.Ordinal)
-                .Order(StringComparer.Ordinal),
-        ];
+    public IReadOnlyList<string> TagsOf(string user) => Catalog.TagsOf(user);
+
+    /// <summary>Returns whether a user needs a tag to call this API. Users in the node configuration or with Kafka ACLs do not.</summary>
+    public bool NeedsTag(string user) =>
+        call.Catalog.IsFinalized
+            ? IsRabbitUser(user)
+                && !call.Node.Runtime.Authentication.HasPlainUser(user)
+                && !AclsOf(user).Any(acl => acl.Permission == PermissionType.Allow && !AmqpAclNames.Includes(acl))
+            : HashOf(user) is not null;
 
     /// <summary>Its rights on topics open every queue, whatever its permissions are.</summary>
     public bool IsBeyondPermissions(string user) =>
@@ -91,10 +78,10 @@ internal sealed class UserDirectory(ApiCall call)
 
     /// <summary>The tag administrator shows only the users of this API.</summary>
     public bool MaySee(string user) =>
-        HashOf(user) is not null || call.Permissions.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
+        IsRabbitUser(user) || call.Permissions.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
 
     /// <summary>A user of this API, without any right of Kafka's protocol.</summary>
-    public bool HasOnlyPermissions(string user) => HashOf(user) is not null && !BelongsToKafka(user);
+    public bool HasOnlyPermissions(string user) => IsRabbitUser(user) && !BelongsToKafka(user) && !MayChangeAll;
 
     /// <summary>Kafka's protocol knows this name, and this API has not set its password.</summary>
     public bool IsForeign(string user) => HashOf(user) is null && BelongsToKafka(user);
@@ -130,41 +117,10 @@ internal sealed class UserDirectory(ApiCall call)
             throw AmqpException.Precondition($"no user can have the name '{user}'");
     }
 
-    /// <summary>Makes the second list of the first. It adds before it deletes, so a right that both have is never missing.</summary>
-    public async Task ReplaceAsync(List<Acl> present, List<Acl> wanted)
-    {
-        var (added, deleted) = (wanted.Except(present).ToList(), present.Except(wanted).ToList());
-        if (added is [] && deleted is [])
-            return;
-        foreach (var some in added.Chunk(RequestEntriesMax))
-        {
-            var response = await call.Node.Controller.CreateAclsAsync(new() { Creations = [.. some.Select(acl => acl.ToCreation())] });
-            response.Results.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
-            Array.ForEach(some, acl => call.Permissions.Audit($"added the ACL: {acl}"));
-        }
-
-        foreach (var some in deleted.Chunk(RequestEntriesMax))
-        {
-            var response = await call.Node.Controller.DeleteAclsAsync(
-                new() { Filters = [.. some.Select(acl => AclFilter.Exactly(acl).ToDeletion())] }
-            );
-            response.FilterResults.ForEach(result => ThrowIfRefused(result.ErrorCode, result.ErrorMessage));
-            Array.ForEach(some, acl => call.Permissions.Audit($"deleted the ACL: {acl}"));
-        }
-
-        await call.UntilAsync(() =>
-            Task.FromResult(Image.Acls.ById.Values.ToHashSet() is var all && all.IsSupersetOf(added) && !all.Overlaps(deleted))
-        );
-    }
-
-    /// <summary>The same for many users, in few requests.</summary>
-    public Task ReplaceAsync(List<AclChange> changes) =>
-        ReplaceAsync([.. changes.SelectMany(change => change.Present)], [.. changes.SelectMany(change => change.Wanted)]);
-
     /// <summary>Creates the users if necessary. Each may occur once.</summary>
     public async Task SetPasswordsAsync(List<NewPassword> passwords)
     {
-        foreach (var some in passwords.Chunk(RequestEntriesMax))
+        foreach (var some in passwords.Chunk(CatalogStore.RequestEntriesMax))
         {
             var changed = some.Where(one => ScramMechanism.All.Any(mechanism => IsStale(one, mechanism))).ToList();
             foreach (var mechanism in ScramMechanism.All)
@@ -179,19 +135,18 @@ internal sealed class UserDirectory(ApiCall call)
     }
 
     /// <summary>Whether it still has the password that <see cref="InstallPasswordsAsync"/> has set.</summary>
-    public bool HasInstalledPassword(string user) => HashOf(user) is { } hash && GrantsOf(user).Contains(MarkOf(user, hash));
+    public bool HasInstalledPassword(string user) =>
+        HashOf(user) is { } hash && EntryOf(user).Values.Contains(RabbitHashes.SaltOf(hash), StringComparer.Ordinal);
 
     /// <summary>Sets passwords from the settings of the node. Their marks come first, so a crash leaves none without one.</summary>
     public async Task InstallPasswordsAsync(List<NewPassword> passwords)
     {
-        var present = passwords
-            .SelectMany(one => GrantsOf(one.User))
-            .Where(acl => acl.Name.StartsWith(AmqpAclNames.InstalledStart, StringComparison.Ordinal))
-            .ToList();
-        var marks = passwords.ConvertAll(one => MarkOf(one.User, one.Hash));
-        await ReplaceAsync([], [.. marks.Except(present)]);
+        var marks = passwords.ConvertAll(one => new CatalogEntry(new(CatalogKind.User, one.User), RabbitHashes.SaltOf(one.Hash)));
+        await call.Catalog.ApplyAsync(
+            marks.Select(mark => new CatalogEntry(mark.Key, [.. EntryOf(mark.Key.User).Values.Union(mark.Values, StringComparer.Ordinal)]))
+        );
         await SetPasswordsAsync(passwords);
-        await ReplaceAsync([.. present.Except(marks)], []);
+        await call.Catalog.ApplyAsync(marks);
     }
 
     /// <summary>Gives SCRAM the password of a user of whom only the hash was known. Any other password changes nothing.</summary>
@@ -232,16 +187,11 @@ internal sealed class UserDirectory(ApiCall call)
             var request = new ExpireDelegationTokenRequest { Hmac = CredentialsImage.HmacOf(id, key), ExpiryTimePeriodMs = -1 };
             var error = (await call.Node.Controller.ExpireTokenAsync(request, asOwner, mayExpireAny: false)).ErrorCode;
             if (error != ErrorCode.DelegationTokenNotFound)
-                ThrowIfRefused(error, message: null);
+                CatalogStore.ThrowIfRejected(error, message: null);
             await call.UntilAsync(() => Task.FromResult(!Image.Credentials.Tokens.ContainsKey(id)));
             call.Permissions.Audit($"deleted delegation-token/{id}");
         }
     }
-
-    private static Acl MarkOf(string user, byte[] hash) =>
-        Allow(user, AclOperation.Describe, AmqpAclNames.InstalledStart + RabbitHashes.SaltOf(hash));
-
-    private static bool IsGrant(Acl acl) => AmqpAclNames.Includes(acl) && acl.Permission == PermissionType.Allow;
 
     private static AlterUserScramCredentialsRequest.ScramCredentialUpsertion CredentialOf(
         string user,
@@ -264,12 +214,6 @@ internal sealed class UserDirectory(ApiCall call)
         };
     }
 
-    private static void ThrowIfRefused(ErrorCode error, string? message)
-    {
-        if (error is not (ErrorCode.None or ErrorCode.ResourceNotFound))
-            throw AmqpException.Precondition($"the controller refuses the change: {message ?? $"{error}"}");
-    }
-
     private async Task SetAsync(List<AlterUserScramCredentialsRequest.ScramCredentialUpsertion> credentials)
     {
         if (credentials is [])
@@ -285,7 +229,7 @@ internal sealed class UserDirectory(ApiCall call)
 
     private async Task AlterAsync(AlterUserScramCredentialsRequest request) =>
         (await call.Node.Controller.AlterCredentialsAsync(request)).Results.ForEach(result =>
-            ThrowIfRefused(result.ErrorCode, result.ErrorMessage)
+            CatalogStore.ThrowIfRejected(result.ErrorCode, result.ErrorMessage)
         );
 
     /// <summary>
@@ -295,7 +239,7 @@ internal sealed class UserDirectory(ApiCall call)
     private bool BelongsToKafka(string user) =>
         IsSuperUser(user)
         || call.Node.Runtime.Authentication.HasPlainUser(user)
-        || (HashOf(user) is null && (Exists(user) || TokensOf(user) is [_, ..]))
+        || (!IsRabbitUser(user) && (Exists(user) || TokensOf(user) is [_, ..]))
         || !AclsOf(user).All(AmqpAclNames.Includes);
 
     private List<string> TokensOf(string user) =>
@@ -311,9 +255,6 @@ internal sealed class UserDirectory(ApiCall call)
         return _byPrincipal!.Value.Acls[$"{Principal.User(user)}"];
     }
 }
-
-/// <summary>Some ACLs of a user, and those that are to replace them.</summary>
-internal readonly record struct AclChange(List<Acl> Present, List<Acl> Wanted);
 
 /// <param name="Clear">Null if only the hash is known. SCRAM then gets a random secret.</param>
 internal readonly record struct NewPassword(string User, byte[] Hash, string? Clear);

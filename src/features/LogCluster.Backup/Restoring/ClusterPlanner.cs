@@ -35,7 +35,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             return;
         var permissions = Selection.Metadata.FindAll(IsInScope);
         if (plan.Request.WithUsers == 1 || (plan.Request.WithUsers < 0 && isNewCluster))
-            PlanAccess(permissions);
+            PlanAccess();
         else if (plan.Request.WithUsers < 0 && permissions.Count + plan.Point.UserCount > 0)
             plan.Report.Notes.Add("Users, ACLs and quotas stay as they are. To add those of the backup, use --with-users.");
     }
@@ -97,16 +97,36 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             plan.BrokerSettings.Add((HostsKey, string.Join(',', node.Config.AmqpVirtualHosts.Concat(missing))));
     }
 
-    private void PlanAccess(List<IMetadataRecord> permissions)
+    private void PlanAccess()
     {
-        plan.Access.AddRange([.. OpenCredentials().Where(IsInScope), .. permissions]);
+        var credentials = OpenCredentials();
+        var permissions = SavedGrants(credentials.Aggregate(image.Credentials, (users, record) => users.With(record)));
+        var entryCount = permissions.OfType<NoOpRecord>().Count();
+        if (entryCount > 0 && !image.IsFinalizedAt(ReleaseLevel.V011))
+            throw new InvalidDataException("restoring RabbitMQ permissions requires \"logctl cluster finalize\"; or add --without-users");
+        plan.Access.AddRange([.. credentials.Where(IsInScope), .. permissions]);
         var userCount = plan.Access.OfType<UserScramCredentialRecord>().DistinctBy(user => user.Name, StringComparer.Ordinal).Count();
-        var aclCount = permissions.OfType<AccessControlEntryRecord>().Count();
+        var (aclCount, quotaCount) = (
+            permissions.OfType<AccessControlEntryRecord>().Count(),
+            permissions.OfType<ClientQuotaRecord>().Count()
+        );
         if (plan.Access.Count > 0)
             plan.Report.Notes.Add(
-                $"{Plural.Of(userCount, "user")}, {Plural.Of(aclCount, "ACL")} and {Plural.Of(permissions.Count - aclCount, "quota")} "
+                $"{Plural.Of(userCount, "user")}, {Plural.Of(aclCount, "ACL")} and {Plural.Of(quotaCount, "quota")} "
                     + "are added where the cluster lacks them."
+                    + (entryCount > 0 ? " So are RabbitMQ tags, permissions, limits and global parameters." : "")
             );
+    }
+
+    /// <summary>Returns the saved grants and quotas in the scope. It converts the ACLs that release 0.10 generated.</summary>
+    private List<IMetadataRecord> SavedGrants(CredentialsImage credentials)
+    {
+        var grants = Selection.Metadata.Aggregate(AclImage.Empty, (acls, record) => acls.With(record));
+        if (grants.Catalog.IsEmpty && image.IsFinalizedAt(ReleaseLevel.V011))
+            grants = new PermissionUpgrade(image with { Acls = grants, Credentials = credentials }, node.Config)
+                .Records()
+                .Aggregate(grants, (acls, record) => acls.With(record));
+        return [.. grants.Records().Concat(Selection.Metadata.OfType<ClientQuotaRecord>()).Where(IsInScope)];
     }
 
     private List<IMetadataRecord> OpenCredentials()
@@ -143,7 +163,9 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         );
         if (userCount > 0 && !plan.Point.Credentials.IsEmpty)
             yield return $"The cluster lacks the credentials of {Plural.Of(userCount, "user")}, which require the key. {Remedy}";
-        var (saved, acls) = (Selection.Metadata.FindAll(IsInScope), image.Acls.ById.Values.ToHashSet());
+        var (saved, acls) = (SavedGrants(image.Credentials), image.Acls.ById.Values.ToHashSet());
+        if (saved.SelectMany(CatalogEntry.In).Count(entry => image.Acls.Catalog.Find(entry.Key) is null) is > 0 and var entryCount)
+            yield return $"The cluster lacks {entryCount} of the saved RabbitMQ users, tags, permissions, limits and parameters. {Remedy}";
         foreach (
             var missing in saved
                 .OfType<AccessControlEntryRecord>()
@@ -165,6 +187,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         return record switch
         {
             UserScramCredentialRecord user => isAll || user.Name == tenant,
+            NoOpRecord => isAll || CatalogEntry.In(record).All(entry => entry.Key.User == tenant || entry.Key.VirtualHost == tenant),
             ClientQuotaRecord quota => isAll || QuotaImage.EntityOf(quota).User == tenant,
             AccessControlEntryRecord acl => Selection.Covers(acl.ResourceName)
                 || acl.Principal == $"{Principal.User(tenant)}"

@@ -133,7 +133,13 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             .. Queues.Select(GroupSettingsOf),
             // Denials come first, and users last, so that none ever has more permissions than it had.
             .. plan
-                .Access.OrderBy(record => (record is UserScramCredentialRecord, (record as AccessControlEntryRecord)?.PermissionType))
+                .Access.OrderBy(record =>
+                    (
+                        record is UserScramCredentialRecord,
+                        CatalogEntry.In(record).Any(entry => entry.Key.Kind is CatalogKind.Permission or CatalogKind.Tags),
+                        (record as AccessControlEntryRecord)?.PermissionType
+                    )
+                )
                 .GroupBy(record => (record as UserScramCredentialRecord)?.Name ?? (object)record),
         ];
         foreach (var some in units.Chunk(RecordsPerRequest))

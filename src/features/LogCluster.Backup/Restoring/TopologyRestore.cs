@@ -90,7 +90,12 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
     private async Task AddAsync(PolicyRecord policy)
     {
         var topology = await Definitions.OpenTopologyAsync(node);
-        if (topology.Policies.Exists(known => (known.Record.VirtualHost, known.Record.Name) == (policy.VirtualHost, policy.Name)))
+        if (
+            topology.Policies.Exists(known =>
+                (known.Record.VirtualHost, known.Record.Name, known.Record.IsOperator)
+                == (policy.VirtualHost, policy.Name, policy.IsOperator)
+            )
+        )
             return;
         if (
             topology

@@ -78,6 +78,6 @@ internal sealed class SavedMetadata(BackupContext node)
                 is { IsSensitive: false }
                 && !BackupKeys.IsOfBackup(key)
                 && key is not (MetadataImageRecords.CopyIdKey or Rules.StoreIdSetting.Key),
-            _ => record is AccessControlEntryRecord or ClientQuotaRecord,
+            _ => record is AccessControlEntryRecord or ClientQuotaRecord or NoOpRecord,
         };
 }

@@ -236,6 +236,12 @@ public sealed class DeliveryWindow
     /// <summary>Null unless the record is open.</summary>
     public OpenRecord? Find(long offset) => _byOffset.GetValueOrDefault(offset)?.Value ?? _early.GetValueOrDefault(offset);
 
+    /// <summary>Returns whether a record is ready or unacknowledged.</summary>
+    public bool IsPending(long offset) =>
+        Find(offset) is { } record
+            ? record.State != RecordState.Archiving
+            : offset >= _log.Start && offset < _log.End && _backlog.Contains(offset);
+
     /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
     public OpenRecord? NextAvailable()
     {

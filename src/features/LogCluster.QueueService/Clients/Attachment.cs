@@ -32,6 +32,7 @@ internal sealed class Attachment : ILinkReceiver
     private int _retryPauseMs;
     private long _retryAtMs = long.MinValue;
     private bool _isLeaving;
+    private long _optionsVersion = -1;
 
     public Attachment(AmqpQueue queue, int partition, ChannelConsumers channel, ClientSession session)
     {
@@ -56,6 +57,17 @@ internal sealed class Attachment : ILinkReceiver
     public AmqpQueue Queue { get; }
 
     public Uuid Id => _id;
+
+    /// <summary>The queue's current options. A change of its owner replaces the object that <see cref="Queue"/> refers to.</summary>
+    public QueueOptions Options
+    {
+        get
+        {
+            if (_optionsVersion != _session.Topology.Version)
+                (_optionsVersion, field) = (_session.Topology.Version, _session.Topology.OptionsOf(Queue.Id));
+            return field ?? Queue.Options;
+        }
+    }
 
     /// <summary>The feeds, keyed by consumer id.</summary>
     public SortedDictionary<int, Feed> Feeds { get; } = [];

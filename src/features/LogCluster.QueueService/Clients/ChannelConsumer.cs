@@ -37,6 +37,8 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
         new()
         {
             Tag = Tag,
+            Id = id,
+            Attachment = Feeds is [var first, ..] ? first.Attachment.Id : default,
             Queue = queue.Id,
             Prefetch = prefetch,
             NoAck = NoAck,

@@ -52,6 +52,10 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     /// <summary>The buffered delivery bytes currently charged to the session's <see cref="OutboundLimiter"/>.</summary>
     private long _countedBytes;
     private int _lastConsumerId;
+
+    /// <summary>The acknowledgement timeout that was configured when the channel opened.</summary>
+    private readonly long _defaultTimeoutMs = Math.Min(session.Node.Config.AmqpConsumerTimeoutMs, QueueArguments.DurationMsMax);
+
     private ulong _lastTag;
     private int _prefetch;
     private int _globalPrefetch;
@@ -127,6 +131,15 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     public async Task<bool> TryGetAsync(string queueName, bool noAck)
     {
         var queue = session.Readable(queueName);
+        var publishes = session.PublishesTo(queue);
+        if (await TryGetOnceAsync(queue, noAck))
+            return true;
+        await session.WaitForPublishesAsync(publishes);
+        return publishes.Count > 0 && await TryGetOnceAsync(session.Readable(queueName), noAck);
+    }
+
+    private async Task<bool> TryGetOnceAsync(AmqpQueue queue, bool noAck)
+    {
         await session.Waits.UntilClientMayAsync(() => Node.MonotonicMs >= session.ThrottledUntilMs);
         _getNoAck = noAck;
         var attachments = AttachmentsOf(queue);
@@ -372,8 +385,8 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             return;
         }
 
-        var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.Attachment.Queue.Options.ConsumerTimeoutMs;
-        delivery.TimeoutAtMs = timeoutMs is null ? long.MaxValue : Node.MonotonicMs + timeoutMs.Value;
+        var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.Attachment.Options.ConsumerTimeoutMs ?? _defaultTimeoutMs;
+        delivery.TimeoutAtMs = timeoutMs < 0 ? long.MaxValue : Node.MonotonicMs + timeoutMs;
         Unsettled.Add(delivery);
         delivery.Consumer?.UnsettledCount += 1;
     }

@@ -1,6 +1,7 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Routing;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
@@ -22,7 +23,7 @@ internal sealed class ChannelPublisher
     private readonly List<string> _keys = [];
 
     /// <summary>The in-flight publishes, each with its confirm sequence number, or 0 without confirms.</summary>
-    private readonly Queue<(Publication Publication, ulong Number, int InboundBytes)> _underWay = new();
+    private readonly Queue<(Publication Publication, ulong Number, int InboundBytes, List<AmqpQueue> Queues)> _underWay = new();
 
     private ReplySender? _replies;
     private ulong _lastNumber;
@@ -36,6 +37,7 @@ internal sealed class ChannelPublisher
         _session = session;
         _transactionMemory = new(session.ShareOf(session.Node.Budgets.AmqpTemporary));
         _onDone = OnDone;
+        session.Publishers.Add(this);
     }
 
     public bool Confirms { get; set; }
@@ -74,6 +76,9 @@ internal sealed class ChannelPublisher
             (long)routed.Message.Bytes.Length * Math.Max(1, routed.Queues.Count + (routed.Replies?.Count ?? 0))
         );
     }
+
+    public Publication? LastInFlightTo(AmqpQueue queue) =>
+        _underWay.LastOrDefault(sent => sent.Queues.Exists(target => target.Id == queue.Id)).Publication;
 
     /// <summary>Completes when the queues have all earlier messages, so that a later method of the channel finds them.</summary>
     public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to take a message");
@@ -114,6 +119,7 @@ internal sealed class ChannelPublisher
     /// <summary>Rolls back the transaction and stops tracking in-flight messages, which are still written to their queues.</summary>
     public void Close()
     {
+        _session.Publishers.Remove(this);
         Rollback();
         while (_underWay.TryDequeue(out var sent))
             _session.InboundLimiter.ReleaseMessage(sent.InboundBytes);
@@ -165,6 +171,8 @@ internal sealed class ChannelPublisher
         Charge(RoutingTable.ChargedStepsOf(_keys));
         if (exchange is not null)
         {
+            foreach (var key in _keys)
+                _session.Permissions.RequireKey(PermissionKind.Write, exchange, key);
             var work = new RoutingWork(RoutingTable.StepsMax);
             routed.IsDenied = _session.Topology.Route(exchange, _keys, request.Message.Properties, routed.Queues, work) is not null;
             Charge(work.ChargedSteps);
@@ -228,7 +236,7 @@ internal sealed class ChannelPublisher
         var publication = new Publication(routed.Message, memory, _onDone);
         if (_underWay.Count == 0)
             _progressMs = Node.MonotonicMs;
-        _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inboundBytes));
+        _underWay.Enqueue((publication, Confirms ? ++_lastNumber : 0, inboundBytes, routed.Queues));
         foreach (var queue in routed.Queues)
             _session.QueueFrontend.Writers.Write(queue, publication);
         if (routed.Replies is { } addresses)

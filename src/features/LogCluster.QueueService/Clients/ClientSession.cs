@@ -7,6 +7,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Quotas;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
@@ -37,6 +38,7 @@ internal class ClientSession
         Waits = new(Node, Alarm);
         Permissions = new(Node, connection.Caller);
         _hostPermissions = new(frontend, connection.Caller);
+        Admission = new(frontend, user, virtualHost);
         InboundLimiter = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
         OutboundLimiter = new(ShareOf(Node.Budgets.AmqpDeliveries), this);
         _objects = new(ShareOf(Node.Budgets.AmqpObjects));
@@ -69,6 +71,11 @@ internal class ClientSession
     public TopologyCache Topology => QueueFrontend.Topology;
 
     public Client Client => new(Connection.Caller, AmqpContext.ClientId, "AMQP", Connection);
+
+    /// <summary>The publishers of all open channels.</summary>
+    public List<ChannelPublisher> Publishers { get; } = [];
+
+    public SessionAdmission Admission { get; }
 
     /// <summary>The names of the queues that it may have declared as exclusive.</summary>
     public HashSet<string> ExclusiveQueues { get; } = new(StringComparer.Ordinal);
@@ -132,6 +139,22 @@ internal class ClientSession
     public Task WaitForTopologyAsync() =>
         Topology.HasLease ? Task.CompletedTask : Waits.UntilAsync(() => Topology.HasLease, "the leader of __amqp_topology");
 
+    /// <summary>Returns each channel's latest publish to a queue, if it is still in flight.</summary>
+    public List<Publication> PublishesTo(AmqpQueue queue) =>
+        [.. Publishers.Select(publisher => publisher.LastInFlightTo(queue)).OfType<Publication>()];
+
+    /// <summary>
+    /// Waits until publishes of this connection have reached their queues. The wait is bounded, because
+    /// a get or purge may be what frees the disk for a blocked publish.
+    /// </summary>
+    public Task WaitForPublishesAsync(List<Publication> pending)
+    {
+        const int TimeoutMs = 3_000;
+
+        var endMs = Node.MonotonicMs + TimeoutMs;
+        return Waits.UntilAsync(() => pending.TrueForAll(publication => publication.IsDone) || Node.MonotonicMs >= endMs, "a publish");
+    }
+
     /// <summary>Submits a topology change, and retries until it gets a result or times out.</summary>
     public Task<ChangeResult> ChangeAsync(IMessage change) =>
         Waits.RetryAsync(() => Topology.TryChangeAsync(change), "the leader of __amqp_topology");
@@ -146,7 +169,7 @@ internal class ClientSession
         Resource.Topic(ResourceNames.Of(VirtualHost, name, Node.Config.AmqpVirtualHosts, mustHash));
 
     /// <summary>Returns both ACL names of a queue or exchange that does not exist yet.</summary>
-    public Protection ProtectionOf(string name) => new(ResourceOf(name), AmqpAclNames.Of(VirtualHost, name));
+    public Protection ProtectionOf(string name) => new(ResourceOf(name), new(VirtualHost, name));
 
     /// <summary>
     /// Authorizes an operation on an exchange and returns the exchange, or null. A denial does not reveal whether it exists.
@@ -179,7 +202,7 @@ internal class ClientSession
                 "queue",
                 name,
                 AclOperation.Write,
-                queue?.DirectProtection ?? new(ResourceOf(name), Protection.OfDefaultExchange(VirtualHost))
+                queue?.DirectProtection ?? new(ResourceOf(name), AmqpName.OfExchange(VirtualHost, ""))
             );
         return queue;
     }

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
@@ -19,7 +20,10 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
         return new()
         {
             MetadataOffset = frontend.Node.Image.NextOffset,
-            Node = survey.WantsMemory ? frontend.Node.Self.Value : 0,
+            LimitUsage = survey.Limit is [var user, var host, var name]
+                ? SessionAdmission.UsageOf(new(CatalogKind.Limit, user, host, name), frontend)
+                : 0,
+            Node = survey.WantsMemory || survey.Limit is [_, ..] ? frontend.Node.Self.Value : 0,
             ResidentBytes = survey.WantsMemory ? Environment.WorkingSet : 0,
             Leaders = await leaders.DescribeAsync(survey.Queues),
             Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
@@ -42,6 +46,15 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
         (await AskAsync(new() { WantsMemory = true }))
             .Where(result => result?.ResidentBytes > 0)
             .ToDictionary(result => new NodeId(result!.Node), result => result!.ResidentBytes);
+
+    /// <summary>Counts what the connections of the other nodes use of a limit.</summary>
+    public async Task<int> UsageElsewhereAsync(CatalogKey limit)
+    {
+        var self = frontend.Node.Self.Value;
+        return (await AskAsync(new() { Limit = [limit.User, limit.VirtualHost, limit.Name] })).Sum(result =>
+            result is null || result.Node == self ? 0 : result.LimitUsage
+        );
+    }
 
     /// <summary>Closes connections across the cluster. Returns false if a broker did not respond.</summary>
     public async Task<bool> TryCloseAsync(List<SurveyResult.ConnectionFacts> connections, string reason) =>

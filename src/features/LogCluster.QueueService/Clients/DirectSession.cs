@@ -87,6 +87,14 @@ internal sealed class DirectSession : IStrandOwner, IChannel
 
     public Task BindAsync(BindingRequest request) => CallAsync(() => new ExchangeOperations(_session).BindAsync(request));
 
+    /// <inheritdoc cref="MessageSkip.RunAsync"/>
+    public async Task<List<AmqpQueue>> SkipAsync(SkipRequest request)
+    {
+        List<AmqpQueue> targets = [];
+        await CallAsync(async () => targets = await new MessageSkip(_session, request).RunAsync());
+        return targets;
+    }
+
     public Task PurgeAsync(string queue) => CallAsync(() => new QueueOperations(_session).PurgeAsync(queue));
 
     public Task DeleteAsync(Destination entry, bool ifUnused = false, bool ifEmpty = false) =>

@@ -1,4 +1,5 @@
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Topologies;
@@ -59,14 +60,15 @@ internal readonly struct ExchangeOperations(ClientSession session)
         if (session.FindExchange(name, AclOperation.Describe) is not { } current)
             return;
         RequireSame(current, request);
-        // As with a binding, the owner changes only when the old one has lost its rights, and the new one has them.
+        // As with a binding, declaring it again transfers the route to the alternate exchange.
+        var owner = session.Permissions.AsOwnerOf(current.Protection, current.Alternate);
         if (
-            current.Alternate is { } other
+            current.Arguments.Find(AmqpExchange.AlternateArgument)?.Text is { } other
             && session.Topology.FindExchange(session.VirtualHost, other) is { } alternate
-            && !current.Owner.MayRoute(session.Node.Authorizer, current, alternate)
-            && new RouteOwner(session.Permissions.AsOwner).MayRoute(session.Node.Authorizer, current, alternate)
+            && (RouteOwner.IsReplaced(current.Record.Owner, owner) || !current.Owner.MayRoute(session.Node.Authorizer, current, alternate))
+            && new RouteOwner(owner).MayRoute(session.Node.Authorizer, current, alternate)
         )
-            await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = session.Permissions.AsOwner });
+            await session.ChangeAsync(new ExchangeRecord { Id = current.Id, Owner = owner });
     }
 
     /// <summary>Dry-runs an exchange declaration, and throws any error that this node can predict.</summary>
@@ -119,6 +121,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
         Destination? target = request.IsToQueue
             ? session.FindQueue(targetName, AclOperation.Write)
             : session.FindExchange(targetName, AclOperation.Write);
+        if (source is not null)
+            session.Permissions.RequireKey(PermissionKind.Read, source, request.Key);
         if (source is null || target is null)
         {
             if (request.Unbinds)
@@ -134,15 +138,20 @@ internal readonly struct ExchangeOperations(ClientSession session)
             Target = target.Id,
             Key = request.Key,
             Arguments = request.Arguments.Bytes,
-            Owner = session.Permissions.AsOwner,
+            Owner = session.Permissions.AsOwnerOfRoute(source.Protection, target.Protection),
         };
         var known = session.Topology.FindBinding(binding);
         if (target is AmqpQueue queue && (known is not null || !request.Unbinds))
             session.Unlocked(queue);
         if (!request.Unbinds && FaultOf(IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments), request) is { } fault)
             throw AmqpException.Precondition(fault);
-        // A binding changes its owner only when the old one has lost its rights. Otherwise anybody could tie it to their own fate.
-        if (request.Unbinds ? known is null : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true)
+        // Binding again transfers ownership, so that a service keeps its bindings when its credentials are rotated.
+        if (
+            request.Unbinds
+                ? known is null
+                : known?.Owner.MayRoute(session.Node.Authorizer, source, target) == true
+                    && !RouteOwner.IsReplaced(known.Record.Owner, binding.Owner)
+        )
         {
             await session.ConfirmKnownAsync();
             return;
@@ -205,8 +214,9 @@ internal readonly struct ExchangeOperations(ClientSession session)
             IsAutoDelete = request.AutoDelete,
             IsInternal = request.Internal,
             Arguments = request.Arguments.Bytes,
-            Owner = session.Permissions.AsOwner,
+            Owner = session.Permissions.AsOwnerOf(session.ProtectionOf(name), request.Arguments.Find(AmqpExchange.AlternateArgument)?.Text),
         };
+        AmqpPolicy.CheckCost(session.Topology.Policies, new AmqpExchange(record));
         (request.Type == DelayedExchanges.Type ? await CreateDelayedAsync(record) : await session.ChangeAsync(record)).ThrowIfRefused();
         session.Permissions.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");
     }

@@ -16,12 +16,17 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     public Registry<IOpenConnection> Connections { get; } = new();
 
+    /// <summary>Serializes the decisions of <see cref="SessionAdmission"/>.</summary>
+    public Lock AdmissionLock { get; } = new();
+
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
 }
 
 /// <summary>The thread-safe interface of an open connection.</summary>
 internal interface IOpenConnection
 {
+    SessionAdmission Admission { get; }
+
     void PostClose(AmqpException reason);
 
     /// <summary>

@@ -44,7 +44,7 @@ internal sealed class QueueOperations(ClientSession session)
         if (Declarations.IsReserved(name))
             throw Declarations.Reserved(Kind, name);
         var known = session.FindQueue(name, AclOperation.Describe);
-        request = WithDefaultType(request, known);
+        request = Normalized(request, known);
         if (known is not null)
         {
             RequireSame(session.Unlocked(known), request);
@@ -59,6 +59,7 @@ internal sealed class QueueOperations(ClientSession session)
     public async Task<long> PurgeAsync(string name)
     {
         var queue = session.Readable(name);
+        await session.WaitForPublishesAsync(session.PublishesTo(queue));
         var counts = await CountAsync(queue, purges: true);
         session.Permissions.Audit($"purged {queue}");
         return counts.Messages;
@@ -93,7 +94,7 @@ internal sealed class QueueOperations(ClientSession session)
             ? session.GuardPassive(session.Topology.FindQueue(session.VirtualHost, name), Kind, name)
             : session.FindQueue(name, AclOperation.Describe);
         var isMissing = known is null;
-        request = WithDefaultType(request, known);
+        request = Normalized(request, known);
         if (request.Passive && isMissing)
             throw session.NotFound(Kind, name);
         await (isMissing ? CreateAsync(name, request) : session.ConfirmKnownAsync());
@@ -108,36 +109,39 @@ internal sealed class QueueOperations(ClientSession session)
     }
 
     /// <summary>
-    /// Applies the virtual host's default queue type to a durable queue without a type. An existing queue keeps its type.
+    /// Parses numeric strings, and applies the virtual host's default queue type to a new durable queue without a type.
     /// </summary>
-    private QueueRequest WithDefaultType(QueueRequest request, AmqpQueue? known)
+    private QueueRequest Normalized(QueueRequest request, AmqpQueue? known)
     {
-        var arguments = new QueueArguments(request.Arguments);
+        var arguments = new QueueArguments(new QueueArguments(request.Arguments).WithParsedNumbers());
         var isQuorum =
             request is { Durable: true, Exclusive: false, AutoDelete: false, Name.Length: > 0 }
             && !arguments.NamesType
             && Node.Config.AmqpQuorumVirtualHosts.Contains(session.VirtualHost, StringComparer.Ordinal)
             && (known is null || new QueueArguments(known.Arguments).IsQuorum);
-        return isQuorum ? request with { Arguments = arguments.AsQuorum() } : request;
+        return request with { Arguments = isQuorum ? arguments.AsQuorum() : arguments.Table };
     }
 
     /// <summary>
-    /// Transfers dead-letter ownership to this user if the old owner has lost the permissions and this user has them, as for bindings.
+    /// Transfers dead-letter ownership to this user if it has all the required permissions, as for bindings.
     /// </summary>
     private async Task AdoptDeadLettersAsync(AmqpQueue queue)
     {
+        if (queue.Options.DeadLetterExchange is not { } exchange || queue.Options.DeadLetterOwner != queue.Record.Owner)
+            return;
         var change = new QueueRecord
         {
             Id = queue.Id,
             Arguments = queue.Record.Arguments,
-            Owner = session.Permissions.AsOwner,
+            Owner = session.Permissions.AsOwnerOf(queue.Protection, exchange),
         };
-        if (change.Owner != queue.Record.Owner && !MayDeadLetter(queue.Record) && MayDeadLetter(change))
+        var replaces =
+            RouteOwner.IsReplaced(queue.Record.Owner, change.Owner) && session.Permissions.Allows(AclOperation.Create, queue.OwnProtection);
+        if (change.Owner != queue.Record.Owner && (replaces || !MayDeadLetter(queue.Record)) && MayDeadLetter(change))
             await session.ChangeAsync(change);
 
         bool MayDeadLetter(QueueRecord record) =>
-            new QueueOptions(record, policy: null) is not { DeadLetterExchange: not null } options
-            || new ForwardingRoute(queue, options, session.Topology, Node).FindDenial() is null;
+            new ForwardingRoute(queue, new(record, queue.Policy), session.Topology, Node).FindDenial() is null;
     }
 
     private void RequireDeadLettering(AmqpQueue queue)
@@ -149,6 +153,8 @@ internal sealed class QueueOperations(ClientSession session)
             session.FindExchange(exchange, AclOperation.Write);
         else if (queue.Options.DeadLetterKey is { } key)
             session.FindDirectTarget(key);
+        else if (session.Permissions.HasCatalogPermissionIn(session.VirtualHost))
+            session.FindDirectTarget(queue.Name);
     }
 
     private static void RequireSame(AmqpQueue queue, QueueRequest request)
@@ -159,7 +165,7 @@ internal sealed class QueueOperations(ClientSession session)
         queue.RequireSame("auto_delete", request.AutoDelete, queue.Record.IsAutoDelete);
         var arguments = new QueueArguments(request.Arguments);
         queue.RequireSame("x-queue-type", arguments.Type, new QueueArguments(queue.Arguments).Type);
-        foreach (var argument in QueueArguments.Compared)
+        foreach (var argument in arguments.Compared)
             queue.RequireSame(argument, request.Arguments);
         // An unchanged program may use a queue that somebody has declared over a topic for it.
         if (arguments.Topic is not null)
@@ -233,7 +239,6 @@ internal sealed class QueueOperations(ClientSession session)
             Incarnation = image.Brokers.GetValueOrDefault(Node.Self)?.IncarnationId ?? default,
             Connection = request.Exclusive ? session.Id : default,
             MetadataOffset = image.NextOffset,
-            Owner = session.Permissions.AsOwner,
             Creator = $"{session.Connection.Caller}",
             HasPriority255 = arguments.PriorityMax == byte.MaxValue && (behavior.HasPriority255 || IsInMemory(request)),
             FollowsRabbit43 = arguments.IsQuorum && behavior.FollowsRabbit43,
@@ -246,6 +251,8 @@ internal sealed class QueueOperations(ClientSession session)
         if (!queue.IsInMemory)
             session.Permissions.Require(queue, AclOperation.Read, queue.GroupProtection with { Operation = AclOperation.Create });
         RequireDeadLettering(queue);
+        AmqpPolicy.CheckCost(session.Topology.Policies, queue);
+        record.Owner = session.Permissions.AsOwnerOf(queue.Protection, queue.Options.DeadLetterExchange);
         if (existing is not null)
             record.TopicId = FindExisting(queue, image).Id;
         return record;

@@ -1,8 +1,11 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -24,13 +27,53 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
         set => _access = _access with { HasEveryPermission = value };
     }
 
-    /// <summary>The client as the owner of a binding; empty without an authorizer.</summary>
-    public string AsOwner => $"{StandingWork.AsOwner(caller, node.Authorizer.Policy is not null)}";
+    private Access OfCluster => _access.OfKafka with { UsesOnlyAcls = false };
+
+    /// <summary>Returns the stored <see cref="RouteOwner"/> for a declaration of this client; empty without an authorizer.</summary>
+    /// <param name="isUnderPermission">Whether RabbitMQ permissions alone allow the declaration.</param>
+    public string AsOwner(bool isUnderPermission) =>
+        isUnderPermission && node.Authorizer.Policy is not null && node.Image.IsFinalizedAt(ReleaseLevel.V011)
+            ? RouteOwner.ForVirtualHost(caller)
+            : $"{StandingWork.AsOwner(caller, node.Authorizer.Policy is not null)}";
+
+    /// <summary>Returns the owner for a route from one queue or exchange to another.</summary>
+    public string AsOwnerOfRoute(Protection source, Protection target) =>
+        AsOwner(
+            !source.NeedsResource
+                && !target.NeedsResource
+                && _access.CatalogPermits(AclOperation.Read, source.Permission)
+                && _access.CatalogPermits(AclOperation.Write, target.Permission)
+        );
+
+    /// <summary>Returns the owner for a queue or exchange.</summary>
+    /// <param name="next">The dead-letter or alternate exchange in its arguments, or null.</param>
+    public string AsOwnerOf(Protection declared, string? next) =>
+        next is null
+            ? AsOwner(!declared.NeedsResource && _access.CatalogPermits(AclOperation.Create, declared.Permission))
+            : AsOwnerOfRoute(declared, new(default, AmqpName.OfExchange(declared.Permission.VirtualHost, next)));
+
+    public bool HasCatalogPermissionIn(string host) => _access.PermissionIn(host) is not null;
+
+    /// <summary>Throws if a topic permission forbids publishing (write) or binding (read) with a routing key.</summary>
+    public void RequireKey(PermissionKind kind, AmqpExchange exchange, string key)
+    {
+        if (_access.PermitsKey(kind, exchange, key))
+            return;
+        var operation = kind == PermissionKind.Read ? AclOperation.Read : AclOperation.Write;
+        node.Authorizer.Audit.Denied(
+            caller,
+            Request,
+            operation,
+            exchange.Guarded,
+            new(false, "a topic permission excludes the routing key")
+        );
+        throw Refusal($"topic '{Excerpt.Of(key)}' in {exchange}", $"has no {AclWords.Of(kind)} topic permission for it");
+    }
 
     public bool HasTag(string tag) => _access.HasTag(tag);
 
     /// <summary>Returns whether an operation is allowed. Meant for filtering, so it does not audit a denial.</summary>
-    public bool Allows(AclOperation operation, Resource resource) => _access.OfKafka.Allows(operation, resource);
+    public bool Allows(AclOperation operation, Resource resource) => OfCluster.Allows(operation, resource);
 
     /// <inheritdoc cref="Allows(AclOperation, Resource)"/>
     public bool Allows(AclOperation operation, Protection target) => _access.Allows(operation, target);
@@ -43,7 +86,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// Returns the missing permission and audits the denial, or returns null. As for topics, cluster ACLs can grant create and delete.
     /// </summary>
     public string? FindDenial(AclOperation operation, Protection target) =>
-        operation is AclOperation.Create or AclOperation.Delete && Allows(operation, Resource.Cluster)
+        operation is AclOperation.Create or AclOperation.Delete && _access.OfKafka.Allows(operation, Resource.Cluster)
             ? null
             : _access.FindDenial(operation, target);
 
@@ -60,7 +103,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 
     public void RequireOnCluster(string subject, AclOperation operation)
     {
-        if (_access.OfKafka.Check(operation, Resource.Cluster) is not null)
+        if (OfCluster.Check(operation, Resource.Cluster) is not null)
             throw Refusal(subject, $"may not {AclWords.Of(operation)} {Resource.Cluster}");
     }
 

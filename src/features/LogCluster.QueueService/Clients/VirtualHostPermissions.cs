@@ -29,13 +29,13 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
     /// <summary>The cluster operations that grant access to every virtual host. AlterConfigs creates and deletes virtual hosts.</summary>
     private static readonly AclOperation[] OnCluster = [AclOperation.Create, AclOperation.Delete, AclOperation.AlterConfigs];
 
-    private readonly Access _access = new(frontend.Node.Authorizer, caller, Request);
+    private readonly Access _access = new(frontend.Node.Authorizer, caller, Request) { UsesOnlyAcls = true };
 
     /// <summary>The last virtual host that was allowed, and the ACLs that did so.</summary>
     private (string? Host, AclImage? Acls) _allowed;
 
     /// <summary>Whether the caller may use at least one virtual host.</summary>
-    public bool HasAny => HasAll || HasPermissionOnAnyName || Permissions.HasPermissionBelow(AmqpAclNames.Start);
+    public bool HasAny => HasAll || HasPermissionOnAnyName || Permissions.HasPermissionIn(host: null);
 
     private AmqpAccess Permissions => new(frontend.Node.Authorizer, caller, Request);
 
@@ -79,7 +79,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         Require(host, ReplyCode.NotAllowed);
     }
 
-    public bool HasPermissionIn(string host) => Permissions.HasPermissionBelow(AmqpAclNames.Of(host));
+    public bool HasPermissionIn(string host) => Permissions.HasPermissionIn(host);
 
     private bool AllowsByName(string host) =>
         HasAll

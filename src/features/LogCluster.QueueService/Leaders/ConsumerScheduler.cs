@@ -13,6 +13,9 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
 
     public int Count => _byAge.Count;
 
+    /// <summary>The single active consumer; null if there is none, or all consumers are active.</summary>
+    public QueueConsumer? SingleActive => hasSingleActive ? _active : null;
+
     public bool HasLine => _line.Count > 0;
 
     /// <summary>Adds a consumer. Returns false on a conflict over exclusive access.</summary>

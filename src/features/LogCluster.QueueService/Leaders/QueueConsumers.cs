@@ -191,6 +191,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         facts.Partition = partition;
         (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.UnackedCount));
         facts.Consumers = ConsumerCount;
+        if (_turns.SingleActive is { } active)
+            (facts.ActiveAttachment, facts.ActiveConsumer) = (active.Channel.Id, active.Id);
         var reservedCount = _withReserved.Sum(consumer => consumer.Reserved!.Count);
         Invariant.Check(facts.Unacknowledged == reservedCount + _channels.Values.Sum(channel => channel.Unacknowledged.Count));
         return facts;

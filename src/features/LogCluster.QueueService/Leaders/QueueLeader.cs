@@ -307,7 +307,7 @@ internal sealed class QueueLeader
             case QueueUpdate update:
                 await UpdateAsync(message, update);
                 break;
-            case QueueInquiry or QueueRoom:
+            case QueueInquiry or QueueRoom or QueueSkip:
                 _pendingRequests.Add(message);
                 break;
             case QueueAppend append:
@@ -394,7 +394,7 @@ internal sealed class QueueLeader
             if (!IsOpen || !await TryRespondAsync(request))
                 _pendingRequests[keptCount++] = request;
             else
-                hasChangedHead |= request.Body is QueueUpdate or QueueInquiry { Purges: true };
+                hasChangedHead |= request.Body is QueueUpdate or QueueSkip or QueueInquiry { Purges: true };
         }
 
         _pendingRequests.RemoveRange(keptCount, _pendingRequests.Count - keptCount);
@@ -420,6 +420,10 @@ internal sealed class QueueLeader
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
                 _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
                 return true;
+            case QueueSkip skip:
+                var result = await SkipAsync(skip);
+                _router.AfterArrival(() => _links.Respond(request, result));
+                return true;
             case QueueUpdate get:
                 await _links.WaitForRoomAsync(peer => peer == request.From);
                 if (!IsOpen)
@@ -438,6 +442,35 @@ internal sealed class QueueLeader
                 });
                 _links.Respond(request, room is var (count, bytes) ? new QueueRoom { Messages = count, BodyBytes = bytes } : null);
                 return true;
+        }
+    }
+
+    /// <summary>Reads or settles one message, even if a consumer holds it. Returns null if the sender should retry.</summary>
+    private async Task<QueueSkip?> SkipAsync(QueueSkip skip)
+    {
+        if (!_store.Drive(window => window.IsPending(skip.Offset)))
+            return new();
+        if (skip.Outcome >= 0)
+        {
+            if (!_store.IsSame(skip.Offset, skip.LeaderEpoch))
+                return new();
+            _ = _store.Drive(window => window.Consumers.Settle(new(), [(skip.Offset, (Settlement)skip.Outcome)]));
+            return await _store.StoreAsync() ? new() { IsPending = true } : null;
+        }
+        try
+        {
+            return _store.Read([skip.Offset]).First().Message is { } message
+                ? new()
+                {
+                    IsPending = true,
+                    LeaderEpoch = _store.LeaderEpoch,
+                    Content = message.Bytes,
+                }
+                : new();
+        }
+        catch (IOException)
+        {
+            return null;
         }
     }
 

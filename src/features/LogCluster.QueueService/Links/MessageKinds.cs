@@ -34,6 +34,7 @@ internal static class MessageKinds
         Kind<DelayBacklog>(),
         Kind<QueueHandover>(),
         Kind<QueueRollCall>(),
+        Kind<QueueSkip>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

@@ -61,16 +61,16 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     }
 
     private static Sender? SenderOf(string caller) =>
-        caller.Length == 0 ? null : new(Caller.TryParse(caller)!, AmqpContext.ClientId, "AMQP dead letters");
+        caller.Length == 0 ? null : new(RouteOwner.CallerOf(caller)!, AmqpContext.ClientId, "AMQP dead letters");
 
     private string? FindDenial(List<Destination> entries) =>
-        FindDenial(Owner, entries) ?? FindDenial(SenderOf(options.DeadLetterKeyOwner), entries);
+        FindDenial(options.DeadLetterOwner, entries) ?? FindDenial(options.DeadLetterKeyOwner, entries);
 
-    private string? FindDenial(Sender? sender, List<Destination> entries)
+    private string? FindDenial(string stored, List<Destination> entries)
     {
-        if (sender is not { } owner)
+        if (SenderOf(stored) is not { } owner)
             return null;
-        var access = AmqpAccess.OfOwner(node.Authorizer, owner);
+        var access = AmqpAccess.OfOwner(node.Authorizer, stored, owner.Request);
         var denial = access.FindDenial(AclOperation.Read, queue.Protection);
         foreach (var entry in entries)
             denial ??= access.FindDenial(AclOperation.Write, entry is AmqpQueue named ? named.DirectProtection : entry.Protection);

@@ -16,12 +16,13 @@ internal sealed class WriterTable(TopologyCache topology, NodeLinks links, AmqpC
 
     /// <summary>Writes a message that was forwarded from another queue.</summary>
     /// <param name="onDone">Called when each queue has accepted or rejected it, on any thread.</param>
-    public void Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone)
+    public Publication Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone)
     {
         node.Budgets.AmqpPublishes.Charge(message.MemoryBytes);
         var publication = new Publication(message, (node.Budgets.AmqpPublishes, message.MemoryBytes), onDone);
         queues.ForEach(queue => Write(queue, publication));
         publication.EndPart(isTaken: true);
+        return publication;
     }
 
     public void Write(AmqpQueue queue, Publication publication)

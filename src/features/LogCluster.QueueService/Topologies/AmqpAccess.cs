@@ -1,19 +1,20 @@
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Authorizes one caller for queues and exchanges. Each has two names in ACLs: that of a topic, and that of RabbitMQ's permissions
-/// (<see cref="AmqpAclNames"/>). An allow on either is sufficient, and a deny on either takes precedence. Thread-safe.
+/// Authorizes one caller for queues and exchanges. Either a RabbitMQ permission or an ACL is sufficient, and a DENY ACL overrides both. An
+/// ACL may name the topic, or use <see cref="AmqpAclNames"/>. Thread-safe.
 /// </summary>
 /// <param name="request">For the audit log.</param>
 internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string request)
 {
-    public const string Administrator = "administrator";
+    public const string Administrator = AmqpCatalog.AdministratorTag;
 
-    private readonly Access _access = new(authorizer, caller, request);
+    private readonly Access _access = new(authorizer, caller, request) { UsesOnlyAcls = true };
 
     /// <summary>
     /// The internal administrator that imports definitions at startup. No client can authenticate as a principal of its type.
@@ -28,30 +29,70 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     /// </summary>
     public bool HasEveryPermission { get; init; }
 
+    private bool IsOwner { get; init; }
+
+    private AmqpCatalog Catalog => authorizer.CatalogFor(caller);
+
     private AclSet? Acls => authorizer.Image?.Acls.Set;
 
     /// <summary>
     /// Returns the access of a binding or policy owner. As in RabbitMQ, administrators can import these without permissions.
     /// </summary>
-    public static AmqpAccess OfOwner(Authorizer authorizer, Sender owner)
+    public static AmqpAccess OfOwner(Authorizer authorizer, string owner, string request)
     {
-        var access = new AmqpAccess(authorizer, owner.Caller, owner.Request);
-        return access with { HasEveryPermission = access.HasTag(Administrator) };
+        var access = new AmqpAccess(authorizer, RouteOwner.CallerOf(owner)!, request) { IsOwner = true };
+        return access with { HasEveryPermission = RouteOwner.IsVirtualHost(owner) || access.HasTag(Administrator) };
     }
 
-    /// <summary>Returns whether the caller has a RabbitMQ user tag. Even a super user needs an ACL for it.</summary>
+    /// <summary>Returns whether the caller has a RabbitMQ user tag. Being a superuser implies none.</summary>
     public bool HasTag(string tag) =>
-        (tag == Administrator && caller.Principal == Installer.Principal) || IsAllowed(AclOperation.Describe, AmqpAclNames.TagStart + tag);
+        (tag == Administrator && caller.Principal == Installer.Principal)
+        || authorizer.HasTag(caller, tag)
+        || IsAllowed(AclOperation.Describe, AmqpAclNames.TagStart + tag);
 
     /// <summary>Returns whether a RabbitMQ permission, as opposed to a topic ACL, allows the operation.</summary>
-    public bool Permits(AclOperation operation, string permission) => HasEveryPermission || IsAllowed(operation, permission);
+    public bool Permits(AclOperation operation, AmqpName name) => CatalogPermits(operation, name) || IsAllowed(operation, name.InAcls);
 
-    /// <summary>Returns whether the caller has a RabbitMQ permission on any name with this prefix.</summary>
-    public bool HasPermissionBelow(string prefix) =>
-        Find(AclOperation.Describe, prefix) is not { Permission: PermissionType.Deny }
-        && (Acls?.Amqp?.Of(caller, ResourceType.Topic) ?? []).Any(rule =>
-            rule.Permission == PermissionType.Allow && (rule.Name.StartsWith(prefix, StringComparison.Ordinal) || rule.CoversName(prefix))
-        );
+    /// <summary>Returns whether a permission in the catalog allows the operation, ignoring all ACLs.</summary>
+    public bool CatalogPermits(AclOperation operation, AmqpName name) =>
+        HasEveryPermission
+        || PermissionIn(name.VirtualHost)?.Permits(KindOf(operation), name.Name) == true
+        || (IsOwner && OwnerPermissionIn(name.VirtualHost)?.Permits(KindOf(operation), name.Name) == true);
+
+    /// <summary>Returns whether a <see cref="CatalogKind.OwnerPermission"/> covers a route, which then outlives this user.</summary>
+    public bool HadPermissionAtUpgrade(AmqpName source, AmqpName target) =>
+        OwnerPermissionIn(source.VirtualHost) is { } permission
+        && permission.Permits(PermissionKind.Read, source.Name)
+        && permission.Permits(PermissionKind.Write, target.Name);
+
+    /// <summary>Returns the caller's permission for a virtual host from the catalog, or null.</summary>
+    public CatalogEntry? PermissionIn(string host) => Catalog.Find(new(CatalogKind.Permission, caller.Principal.Name, host));
+
+    /// <summary>Returns false if a topic permission forbids a routing key. As in RabbitMQ, a user without one may use any key.</summary>
+    public bool PermitsKey(PermissionKind kind, AmqpExchange exchange, string key) =>
+        _access.IsUnlimited
+        || HasEveryPermission
+        || exchange.Record.Type != "topic"
+        || Catalog.Find(new(CatalogKind.TopicPermission, caller.Principal.Name, exchange.VirtualHost, exchange.Name))?.Permits(kind, key)
+            != false;
+
+    /// <summary>Returns whether the caller has a RabbitMQ permission, even an empty one, in a virtual host.</summary>
+    /// <param name="host">Null for any virtual host.</param>
+    public bool HasPermissionIn(string? host)
+    {
+        var prefix = host is null ? AmqpAclNames.Start : AmqpAclNames.Of(host);
+        if (Find(AclOperation.Describe, prefix) is { Permission: PermissionType.Deny })
+            return false;
+        return (
+                host is null
+                    ? Catalog.EntriesOf(caller.Principal.Name).Any(entry => entry.Key.Kind == CatalogKind.Permission)
+                    : PermissionIn(host) is not null
+            )
+            || (Acls?.Amqp?.Of(caller, ResourceType.Topic) ?? []).Any(rule =>
+                rule.Permission == PermissionType.Allow
+                && (rule.Name.StartsWith(prefix, StringComparison.Ordinal) || rule.CoversName(prefix))
+            );
+    }
 
     /// <summary>
     /// Returns whether a prefixed ACL assigns a new topic's name to a Kafka application, so that RabbitMQ permissions cannot create it. The
@@ -81,34 +122,61 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
         if (_access.IsUnlimited || Decide(operation, target) is not { IsAllowed: false } decision)
             return null;
         authorizer.Audit.Denied(caller, request, operation, target.Resource, decision);
-        return $"may not {AclWords.Of(operation)} {target.Resource}";
+        return decision.Rule is null && !target.NeedsResource && PermissionIn(target.Permission.VirtualHost) is not null
+            ? $"has no {AclWords.Of(KindOf(target.Operation ?? operation))} permission on '{target.Permission.Name}'"
+            : $"may not {AclWords.Of(operation)} {target.Resource}";
     }
 
     private AccessDecision Decide(AclOperation operation, Protection target)
     {
-        var rule = Find(target.Operation ?? operation, target.Permission);
+        var rule = Find(target.Operation ?? operation, target.Permission.InAcls);
         if (rule is { Permission: not PermissionType.Allow })
             return new(false, "an ACL says so", rule);
         var ofKafka = authorizer.Policy!.Decide(Acls, caller, operation, target.Resource);
-        return ofKafka is { IsAllowed: false, Rule: null } && !target.NeedsResource && (rule is not null || HasEveryPermission)
+        return
+            ofKafka is { IsAllowed: false, Rule: null }
+            && (!target.NeedsResource || authorizer.IsClusterAdministrator(caller))
+            && (rule is not null || CatalogPermits(target.Operation ?? operation, target.Permission))
             ? new(true, "a permission says so", rule)
             : ofKafka;
     }
+
+    /// <summary>A declaration of an existing queue or exchange is authorized as Describe, and RabbitMQ requires configure for it.</summary>
+    private static PermissionKind KindOf(AclOperation operation) =>
+        operation switch
+        {
+            AclOperation.Read => PermissionKind.Read,
+            AclOperation.Write => PermissionKind.Write,
+            _ => PermissionKind.Configure,
+        };
+
+    private CatalogEntry? OwnerPermissionIn(string host) =>
+        Catalog.Find(new(CatalogKind.OwnerPermission, Name: caller.Principal.Name))
+        ?? Catalog.Find(new(CatalogKind.OwnerPermission, "", host, caller.Principal.Name));
 
     private bool IsAllowed(AclOperation operation, string name) => Find(operation, name) is { Permission: PermissionType.Allow };
 
     private Acl? Find(AclOperation operation, string name) => Acls?.Amqp?.Find(caller, operation, Resource.Topic(name));
 }
 
-/// <summary>The two names in ACLs that guard a queue or an exchange.</summary>
+/// <summary>The Kafka resource and the AMQP name that guard a queue or an exchange.</summary>
 /// <param name="Resource">A topic or a group.</param>
-/// <param name="Permission">One of <see cref="AmqpAclNames"/>.</param>
 /// <param name="NeedsResource">Whether the topic belongs to Kafka applications, so RabbitMQ permissions do not suffice.</param>
-internal readonly record struct Protection(Resource Resource, string Permission, bool NeedsResource = false)
+internal readonly record struct Protection(Resource Resource, AmqpName Permission, bool NeedsResource = false)
 {
     /// <summary>The operation that the permission must allow, where it differs from that on the resource.</summary>
     public AclOperation? Operation { get; init; }
+}
 
-    /// <summary>Returns the name of the permission to publish through the default exchange, to any queue.</summary>
-    public static string OfDefaultExchange(string virtualHost) => AmqpAclNames.Of(virtualHost, "amq.default");
+/// <summary>The name of a queue or exchange, as RabbitMQ permissions match it.</summary>
+internal sealed class AmqpName(string virtualHost, string name)
+{
+    public string VirtualHost => virtualHost;
+
+    public string Name => name;
+
+    public string InAcls => field ??= AmqpAclNames.Of(virtualHost, name);
+
+    /// <summary>Returns the name of an exchange. The default exchange, which reaches any queue, is called amq.default.</summary>
+    public static AmqpName OfExchange(string virtualHost, string name) => new(virtualHost, name.Length > 0 ? name : "amq.default");
 }

@@ -1,6 +1,6 @@
-using System.Text.RegularExpressions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.Rules.Patterns;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -9,18 +9,30 @@ namespace LogCluster.QueueService.Topologies;
 /// </summary>
 internal sealed class AmqpPolicy(PolicyRecord record)
 {
+    /// <summary>The limit for matching one name against all policies of its virtual host. It takes a few milliseconds.</summary>
+    private const int StepsPerNameMax = 200_000;
+
     /// <summary>
-    /// The name pattern. It does not use the matcher of decision 0017: only administrators set it, and RabbitMQ patterns often use
-    /// lookahead.
+    /// The limit for matching a new policy against all existing names, in addition to <see cref="StepsPerExistingName"/>.
     /// </summary>
-    private readonly Regex _pattern = new(record.Pattern, RegexOptions.CultureInvariant, TimeSpan.FromSeconds(2));
+    private const int StepsPerPolicyMax = 4_000_000;
+
+    private const int StepsPerExistingName = 1_000;
+
+    /// <summary>Null if an older release accepted a pattern that this one does not support.</summary>
+    private readonly BoundedRegex? _pattern = BoundedRegex.TryParse(record.Pattern, out var regex, out _) ? regex : null;
+
+    public bool HasValidPattern => _pattern is not null;
+
+    /// <summary>The key under which a policy replaces another.</summary>
+    public (string VirtualHost, string Name, bool IsOperator) Identity => (record.VirtualHost, record.Name, record.IsOperator);
 
     public PolicyRecord Record => record;
 
     public FieldTable Definition => new(record.Definition);
 
     /// <summary>The estimated memory use.</summary>
-    public long MemoryBytes => 5_000 + (100L * record.Pattern.Length) + (2L * record.Definition.Length);
+    public long MemoryBytes => 5_000 + (200L * (_pattern?.StateCount ?? 0)) + (2L * record.Definition.Length);
 
     /// <summary>Validates a policy. Throws <see cref="AmqpException"/> if it is invalid or has unsupported keys.</summary>
     public static void Check(PolicyRecord record)
@@ -31,41 +43,88 @@ internal sealed class AmqpPolicy(PolicyRecord record)
             throw AmqpException.Precondition("a policy needs a definition");
         foreach (var field in new FieldTable(record.Definition).Fields)
         {
-            if (FaultOf(field) is { } fault)
+            if (
+                (FaultOf(field) ?? (record.IsOperator && !IsOperatorKey(field.Name) ? "an operator policy may set only limits" : null)) is
+                { } fault
+            )
                 throw AmqpException.Precondition($"invalid key '{field.Name}' in policy '{record.Name}': {fault}");
         }
 
-        try
+        if (!BoundedRegex.TryParse(record.Pattern, out _, out var error))
+            throw AmqpException.Precondition($"the pattern of a policy must be a regular expression: {error}");
+    }
+
+    /// <summary>Returns the policy of one kind that applies among those that match, or null.</summary>
+    public static AmqpPolicy? Highest(IReadOnlyList<AmqpPolicy> matching, bool isOperator) =>
+        matching
+            .Where(policy => policy.Record.IsOperator == isOperator)
+            .Aggregate((AmqpPolicy?)null, (best, policy) => best is null || policy.Outranks(best.Record) ? policy : best);
+
+    /// <summary>
+    /// Throws <see cref="AmqpException"/> if matching a new queue or exchange would exceed the step limit. Every node repeats the match,
+    /// and the name must not escape a policy.
+    /// </summary>
+    public static void CheckCost(IEnumerable<AmqpPolicy> policies, Destination added)
+    {
+        long stepsLeft = StepsPerNameMax;
+        foreach (var policy in policies)
         {
-            _ = new AmqpPolicy(record);
-        }
-        catch (RegexParseException e)
-        {
-            throw AmqpException.Precondition($"the pattern of a policy must be a regular expression: {e.Message}");
+            if (policy.Match(added, ref stepsLeft) == RegexResult.LimitExceeded)
+                throw policy.TooCostly(added);
         }
     }
 
-    /// <summary>Returns whether this policy matches a queue or exchange and outranks its current policy.</summary>
-    public bool Claims(Destination target)
+    /// <summary>Throws <see cref="AmqpException"/> if matching this new policy against existing names would exceed a step limit.</summary>
+    public void CheckCost(IEnumerable<Destination> existing)
     {
-        if (target.VirtualHost != record.VirtualHost || !IsForKindOf(target) || (target.Policy is { } rival && !Outranks(rival.Record)))
-            return false;
-        try
+        long totalLeft = StepsPerPolicyMax;
+        foreach (var target in existing.Where(IsForKindOf))
         {
-            return _pattern.IsMatch(target.Name);
-        }
-        catch (RegexMatchTimeoutException)
-        {
-            return false;
+            long stepsLeft = StepsPerNameMax;
+            var result = Match(target, ref stepsLeft);
+            totalLeft += StepsPerExistingName - (StepsPerNameMax - stepsLeft);
+            if (result == RegexResult.LimitExceeded || totalLeft < 0)
+                throw TooCostly(target);
         }
     }
+
+    public bool Matches(Destination target)
+    {
+        long stepsLeft = StepsPerNameMax;
+        return Match(target, ref stepsLeft) == RegexResult.Match;
+    }
+
+    /// <summary>Returns whether this policy matches a queue or exchange and outranks its current policy of the same kind.</summary>
+    public bool Claims(Destination target) => Matches(target) && Highest([.. target.MatchingPolicies, this], record.IsOperator) == this;
+
+    private RegexResult Match(Destination target, ref long stepsLeft) =>
+        IsForKindOf(target) && _pattern is not null ? _pattern.Match(target.Name, ref stepsLeft) : RegexResult.NoMatch;
+
+    private AmqpException TooCostly(Destination target) =>
+        AmqpException.Precondition(
+            $"the pattern of policy '{record.Name}' takes too many steps to match against {target}; simplify or anchor the pattern"
+        );
+
+    private static bool IsOperatorKey(string key) =>
+        key
+            is "expires"
+                or "message-ttl"
+                or "delivery-limit"
+                or "overflow"
+                or "queue-version"
+                or "target-group-size"
+                or ['m', 'a', 'x', '-', ..]
+                or ['h', 'a', '-', ..];
 
     private bool IsForKindOf(Destination target) =>
-        target is AmqpQueue queue
-            ? !queue.IsDelayQueue
-                && !(record.RestsOnTag && queue.Protection.NeedsResource)
-                && (record.ApplyTo is "all" or "queues" || record.ApplyTo == $"{new QueueArguments(queue.Arguments).Type}_queues")
-            : record.ApplyTo is "all" or "exchanges";
+        target.VirtualHost == record.VirtualHost
+        && (
+            target is AmqpQueue queue
+                ? !queue.IsDelayQueue
+                    && !(record.RestsOnTag && queue.Protection.NeedsResource)
+                    && (record.ApplyTo is "all" or "queues" || record.ApplyTo == $"{new QueueArguments(queue.Arguments).Type}_queues")
+                : !record.IsOperator && record.ApplyTo is "all" or "exchanges"
+        );
 
     /// <summary>Returns whether this policy has higher priority than another. The name breaks ties, so that all nodes agree.</summary>
     private bool Outranks(PolicyRecord rival) =>

@@ -21,15 +21,19 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
 
     public FieldTable Arguments => new(arguments);
 
-    public AmqpPolicy? Policy { get; private set; }
+    /// <summary>All policies and operator policies that match, so that removing one needs no further pattern search.</summary>
+    public IReadOnlyList<AmqpPolicy> MatchingPolicies { get; private set; } = [];
+
+    public AmqpPolicy? Policy => AmqpPolicy.Highest(MatchingPolicies, isOperator: false);
+
+    public AmqpPolicy? OperatorPolicy => AmqpPolicy.Highest(MatchingPolicies, isOperator: true);
 
     /// <summary>The topic on which a user needs WRITE to send messages here, and READ to get them.</summary>
     public abstract Resource Guarded { get; }
 
     public virtual Protection Protection => new(Guarded, Permission);
 
-    /// <summary>The ACL name that represents RabbitMQ permissions on this object.</summary>
-    public string Permission => field ??= AmqpAclNames.Of(virtualHost, name);
+    public AmqpName Permission => field ??= new(virtualHost, name);
 
     /// <summary>The caller that has declared it; empty if the cluster had no authorizer.</summary>
     public abstract string Declarer { get; }
@@ -37,7 +41,7 @@ internal abstract class Destination(Uuid id, string virtualHost, string name, Re
     /// <summary>The estimated memory use per node, including the topology leader's second copy.</summary>
     public virtual long MemoryBytes => 1_000 + (2L * arguments.Length) + (8L * name.Length);
 
-    public virtual void Follow(AmqpPolicy? policy) => Policy = policy;
+    public virtual void Follow(IReadOnlyList<AmqpPolicy> matching) => MatchingPolicies = matching;
 
     /// <summary>Names an object as RabbitMQ does in its errors.</summary>
     public static string Describe(string kind, string name, string virtualHost) => $"{kind} '{name}' in vhost '{virtualHost}'";
@@ -62,10 +66,10 @@ internal sealed class AmqpExchange(ExchangeRecord record) : Destination(record.I
     /// <summary>The name of its delay queue; null unless it is a delayed exchange.</summary>
     public string? DelayQueue { get; } = record.Type == DelayedExchanges.Type ? DelayedExchanges.QueueNameOf(record.Name) : null;
 
-    public override void Follow(AmqpPolicy? policy)
+    public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {
-        base.Follow(policy);
-        Owner = new(policy is not null && Arguments.Find(AlternateArgument) is null ? policy.Record.Owner : record.Owner);
+        base.Follow(matching);
+        Owner = new(Policy is { } policy && Arguments.Find(AlternateArgument) is null ? policy.Record.Owner : record.Owner);
     }
 
     public override string ToString() => Describe("exchange", Name, VirtualHost);
@@ -101,14 +105,14 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public Protection GroupProtection => new(Resource.Group(AclName), Permission);
 
-    private string DirectPermission => field ??= Protection.OfDefaultExchange(VirtualHost);
+    private AmqpName DirectPermission => field ??= AmqpName.OfExchange(VirtualHost, "");
 
     public override long MemoryBytes => base.MemoryBytes + 3_000;
 
-    public override void Follow(AmqpPolicy? policy)
+    public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {
-        base.Follow(policy);
-        Options = new(record, policy);
+        base.Follow(matching);
+        Options = new(record, Policy, OperatorPolicy);
     }
 
     /// <summary>Returns the topic to which its messages are written; null if this image lacks it.</summary>
@@ -172,7 +176,7 @@ internal sealed class AmqpBinding(BindingRecord record)
     /// <summary>The sequence number in which the topology added this binding.</summary>
     public long Serial { get; init; }
 
-    public RouteOwner Owner { get; } = new(record.Owner);
+    public RouteOwner Owner { get; } = RouteOwner.Of(record);
 
     /// <summary>The key that identifies duplicate bindings.</summary>
     public (Uuid Source, Uuid Target, string Key, string Arguments) Identity =>
@@ -180,28 +184,4 @@ internal sealed class AmqpBinding(BindingRecord record)
 
     /// <summary>The estimated memory use, including index entries.</summary>
     public long MemoryBytes => 600 + (100L * record.Key.AsSpan().Count('.')) + (4L * record.Key.Length) + (16L * record.Arguments.Length);
-}
-
-/// <summary>The owner of a binding or an alternate exchange. It routes only while this user has the permissions (decision 0022).</summary>
-/// <param name="caller">Empty if the cluster had no authorizer then.</param>
-internal sealed class RouteOwner(string caller)
-{
-    /// <summary>The ACL image that last allowed the route, cached to skip repeated checks.</summary>
-    private volatile AclImage? _allowedBy;
-
-    /// <summary>Returns whether the owner may read the source and write the target. Audits a denial.</summary>
-    public bool MayRoute(Authorizer authorizer, AmqpExchange source, Destination target)
-    {
-        var acls = authorizer.Image?.Acls;
-        if (caller.Length == 0 || (acls is not null && ReferenceEquals(acls, _allowedBy)))
-            return true;
-        var access = AmqpAccess.OfOwner(authorizer, new Sender(Caller.TryParse(caller)!, AmqpContext.ClientId, "an AMQP binding"));
-        if (
-            (access.FindDenial(AclOperation.Read, source.Protection) ?? access.FindDenial(AclOperation.Write, target.Protection))
-            is not null
-        )
-            return false;
-        _allowedBy = acls;
-        return true;
-    }
 }

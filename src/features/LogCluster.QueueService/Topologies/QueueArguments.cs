@@ -1,3 +1,4 @@
+using System.Globalization;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
@@ -9,12 +10,12 @@ internal readonly record struct QueueArguments(FieldTable Table)
     private const string PriorityKey = "x-max-priority";
     private const string SingleActiveKey = "x-single-active-consumer";
     private const string TopicKey = "x-topic";
+    private const string DeliveryLimitKey = "x-delivery-limit";
 
     /// <summary>The maximum duration: ten years, as in RabbitMQ.</summary>
     public const long DurationMsMax = 315_360_000_000;
 
-    /// <summary>The arguments that must match, along with the queue type, when a queue is redeclared.</summary>
-    public static IReadOnlyList<string> Compared { get; } =
+    private static readonly string[] ComparedForAnyType =
     [
         SingleActiveKey,
         PriorityKey,
@@ -23,6 +24,10 @@ internal readonly record struct QueueArguments(FieldTable Table)
             .Keys.Where(key => key != QueueOptions.ConsumerTimeoutKey && !QueueOptions.IsRetryKey(key))
             .Select(key => $"x-{key}"),
     ];
+
+    /// <summary>The arguments that must match when a queue is redeclared. As in RabbitMQ, those that its type ignores may differ.</summary>
+    public IEnumerable<string> Compared =>
+        ComparedForAnyType.Except(IsQuorum ? [PriorityKey, "x-queue-mode"] : [DeliveryLimitKey], StringComparer.Ordinal);
 
     public string Type => Table.Find(TypeKey)?.ToString() ?? "classic";
 
@@ -37,6 +42,17 @@ internal readonly record struct QueueArguments(FieldTable Table)
     public string? Topic => Table.Find(TopicKey)?.Text;
 
     public bool NamesType => Table.Find(TypeKey) is not null;
+
+    /// <summary>Converts the numbers that RabbitMQ also accepts as strings, which is how Spring's <c>@Argument</c> sends them.</summary>
+    public FieldTable WithParsedNumbers() =>
+        FieldTable.Of(
+            Table.Fields.Select(field =>
+                field.Name is DeliveryLimitKey or $"x-{QueueOptions.ConsumerTimeoutKey}"
+                && long.TryParse(field.Text, CultureInfo.InvariantCulture, out var number)
+                    ? Field.Of(field.Name, number)
+                    : field
+            )
+        );
 
     /// <summary>Returns these arguments with the quorum queue type added. They must not already contain a type.</summary>
     public FieldTable AsQuorum() => FieldTable.Of([.. Table.Fields, Field.Of(TypeKey, "quorum")]);
@@ -54,7 +70,7 @@ internal readonly record struct QueueArguments(FieldTable Table)
                 PriorityKey when field.Integer is not (>= 0 and <= byte.MaxValue) => "it must be a number up to 255",
                 PriorityKey when IsQuorum && behavior.FollowsRabbit43 => null,
                 PriorityKey when IsQuorum || Topic is not null => "only a classic queue without x-topic has priorities",
-                "x-delivery-limit" when !IsQuorum => "only a quorum queue counts deliveries",
+                DeliveryLimitKey when !IsQuorum => "only a quorum queue counts deliveries",
                 $"x-{QueueOptions.RetryTypeKey}" when IsQuorum && !behavior.FollowsRabbit43 && field.Text != "disabled" =>
                     QueueBehavior.Rabbit43Need,
                 "x-max-length" or "x-max-length-bytes" when Topic is not null =>

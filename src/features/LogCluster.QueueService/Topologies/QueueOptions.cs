@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
 /// The effective settings of a queue, merged from its arguments and its policy. As in RabbitMQ, the lower of two limits applies; otherwise
-/// the argument wins. Null means no limit. Immutable.
+/// an operator policy wins, and then the argument. Null means no limit. Immutable.
 /// </summary>
 internal sealed class QueueOptions
 {
@@ -32,7 +32,7 @@ internal sealed class QueueOptions
     /// <summary>The maximum priority of a RabbitMQ 4.3 quorum queue.</summary>
     private const int QuorumPriorityMax = 31;
 
-    public QueueOptions(QueueRecord queue, AmqpPolicy? policy)
+    public QueueOptions(QueueRecord queue, AmqpPolicy? policy, AmqpPolicy? operatorPolicy = null)
     {
         var arguments = new QueueArguments(new(queue.Arguments));
         ExpiresMs = Limit(ExpiresKey);
@@ -77,9 +77,12 @@ internal sealed class QueueOptions
 
         Field? Argument(string key) => arguments.Table.Find($"x-{key}");
 
-        Field? First(string key) => Argument(key) ?? policy?.Definition.Find(key);
+        Field? First(string key) => operatorPolicy?.Definition.Find(key) ?? Argument(key) ?? policy?.Definition.Find(key);
 
-        long? Limit(string key) => new[] { Argument(key)?.Integer, policy?.Definition.Find(key)?.Integer }.Where(limit => limit >= 0).Min();
+        long? Limit(string key) =>
+            new[] { Argument(key)?.Integer, policy?.Definition.Find(key)?.Integer, operatorPolicy?.Definition.Find(key)?.Integer }
+                .Where(limit => limit >= 0)
+                .Min();
     }
 
     /// <summary>The supported policy keys. The corresponding queue arguments have the prefix x-.</summary>

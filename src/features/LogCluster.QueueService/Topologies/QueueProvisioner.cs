@@ -166,9 +166,10 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     {
         var sender = CreatorOf(queue);
         var access = node.Authorizer.AccessOf(sender);
-        var permission = queue.IsDelayQueue ? AmqpAclNames.Of(queue.VirtualHost, queue.Record.DelayedExchange) : queue.Permission;
+        var permission = queue.IsDelayQueue ? new(queue.VirtualHost, queue.Record.DelayedExchange) : queue.Permission;
         return (
-                queue.AclName == queue.Record.Topic && !AmqpAccess.OfOwner(node.Authorizer, sender).Permits(AclOperation.Create, permission)
+                queue.AclName == queue.Record.Topic
+                && !AmqpAccess.OfOwner(node.Authorizer, queue.Record.Creator, sender.Request).Permits(AclOperation.Create, permission)
             )
             || access.Allows(AclOperation.Create, Resource.Cluster)
             || access.Allows(AclOperation.Create, Resource.Topic(queue.Record.Topic))

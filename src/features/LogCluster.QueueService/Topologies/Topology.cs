@@ -121,7 +121,8 @@ internal sealed class Topology(bool routes = false)
     {
         _destinations[destination.Id] = byName[(destination.VirtualHost, destination.Name)] = destination;
         Charge(destination.Declarer, destination.MemoryBytes);
-        ChoosePolicy(destination);
+        if (_policies.Count > 0)
+            destination.Follow([.. Policies.Where(policy => policy.Matches(destination))]);
         UpdateRoutes(destination);
     }
 
@@ -137,18 +138,12 @@ internal sealed class Topology(bool routes = false)
             _bytesByUser.Add(user, former + bytes);
     }
 
-    private void ChoosePolicy(Destination destination)
-    {
-        foreach (var policy in Policies.Where(policy => policy.Claims(destination)))
-            destination.Follow(policy);
-    }
-
     private void Link(AmqpPolicy policy)
     {
         _policies.Add(policy.Record.Id, policy);
-        foreach (var destination in _destinations.Values.Where(policy.Claims))
+        foreach (var destination in _destinations.Values.Where(policy.Matches))
         {
-            destination.Follow(policy);
+            destination.Follow([.. destination.MatchingPolicies, policy]);
             UpdateRoutes(destination);
         }
 
@@ -158,10 +153,9 @@ internal sealed class Topology(bool routes = false)
 
     private void Unlink(AmqpPolicy policy)
     {
-        foreach (var destination in _destinations.Values.Where(destination => destination.Policy == policy))
+        foreach (var destination in _destinations.Values.Where(destination => destination.MatchingPolicies.Contains(policy)))
         {
-            destination.Follow(null);
-            ChoosePolicy(destination);
+            destination.Follow([.. destination.MatchingPolicies.Where(other => other != policy)]);
             UpdateRoutes(destination);
         }
 

@@ -75,7 +75,14 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         if (State.Find(queue.Id) is AmqpQueue { Phase: QueuePhase.Ready } known)
         {
             var changed = CopyOf(known.Record);
-            changed.Owner = queue.Owner;
+            if (queue.ParkedFrom is [])
+                changed.Owner = queue.Owner;
+            changed.ParkedFrom =
+            [
+                .. changed
+                    .ParkedFrom.Union(queue.ParkedFrom, StringComparer.Ordinal)
+                    .Where(name => State.FindQueue(known.VirtualHost, name) is not null),
+            ];
             Write(changed.Id, changed);
         }
 
@@ -83,6 +90,18 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         var isRestored = !queue.Id.IsZero && queue.Phase == (sbyte)QueuePhase.Creating && State.Find(queue.Id) is null;
         if (!(queue.Id.IsZero || isRestored) || State.FindQueue(queue.VirtualHost, queue.Name) is not null)
             return null;
+        if (
+            !isRestored
+            && queue.DelayedExchange.Length == 0
+            && AmqpLimits.Find(node.Image, new(CatalogKind.Limit, "", queue.VirtualHost, AmqpLimits.Queues)) is { } limit
+            && State.Queues.Count(other =>
+                other.VirtualHost == queue.VirtualHost && other is { IsDelayQueue: false, Phase: not QueuePhase.Deleting }
+            ) >= limit
+        )
+            return Refusal(
+                ReplyCode.PreconditionFailed,
+                $"cannot declare queue '{queue.Name}': queue limit in vhost '{queue.VirtualHost}' ({limit}) is reached"
+            );
         queue = CopyOf(queue);
         queue.Id = isRestored ? queue.Id : node.NewId();
         queue.Phase = (sbyte)(queue.Topic.Length == 0 ? QueuePhase.Ready : QueuePhase.Creating);
@@ -98,14 +117,17 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             return null;
         binding = CopyOf(binding);
         binding.Id = known?.Id ?? node.NewId();
-        return Create(binding.Id, binding.Owner, binding);
+        if (known is null)
+            return Create(binding.Id, binding.Owner, binding);
+        Write(binding.Id, binding);
+        return null;
     }
 
     public ChangeResult? Declare(PolicyRecord policy)
     {
         policy = CopyOf(policy);
         policy.Id = State
-            .Policies.FirstOrDefault(known => (known.Record.VirtualHost, known.Record.Name) == (policy.VirtualHost, policy.Name))
+            .Policies.FirstOrDefault(known => known.Identity == (policy.VirtualHost, policy.Name, policy.IsOperator))
             ?.Record.Id
             ?? node.NewId();
         return RefusalForTiering(policy.Id, policy) ?? Create(policy.Id, policy.Owner, policy);
@@ -186,17 +208,19 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
             .ToList();
         if (tiered.Count == 0)
             return null;
-        var policies = State.Policies.Where(policy => policy.Record.Id != policyId).ToList();
-        if (replacement is not null)
-            policies.Add(new(replacement));
-        foreach (var queue in tiered.Select(known => new AmqpQueue(known.Record)))
+        AmqpPolicy[] added = replacement is null ? [] : [new(replacement)];
+        foreach (var known in tiered)
         {
-            foreach (var policy in policies.Where(policy => policy.Claims(queue)))
-                queue.Follow(policy);
+            var queue = new AmqpQueue(known.Record);
+            queue.Follow([
+                .. known.MatchingPolicies.Where(policy => policy.Record.Id != policyId),
+                .. added.Where(policy => policy.Matches(queue)),
+            ]);
             if (queue.Options.Declaration.ObstacleToTiering is { } obstacle)
                 return Refusal(
                     ReplyCode.PreconditionFailed,
-                    $"policy '{queue.Policy?.Record.Name}' cannot apply to {queue}, whose topic has remote.storage.enable: {obstacle}"
+                    $"policy '{(queue.OperatorPolicy ?? queue.Policy)?.Record.Name}' cannot apply to {queue}, "
+                        + $"whose topic has remote.storage.enable: {obstacle}"
                 );
         }
 

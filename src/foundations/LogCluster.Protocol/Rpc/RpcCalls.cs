@@ -44,6 +44,8 @@ public static class RpcCalls
         new(RpcId.ReadAmqp, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<HttpCall, HttpReply> ChangeAmqp { get; } =
         new(RpcId.ChangeAmqp, PerResource, HttpRequestBytesMax, AdminTimeoutSeconds, Never);
+    public static RpcCall<AlterAmqpCatalogRequest, EmptyMessage> AlterAmqpCatalog { get; } =
+        new(RpcId.AlterAmqpCatalog, ClusterAction, BulkBytes, 30, Idempotent);
     public static RpcCall<HttpCall, HttpReply> CallRegistry { get; } =
         new(RpcId.CallRegistry, PerResource, HttpRequestBytesMax, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<HttpCall, HttpReply> DeleteFromRegistry { get; } =

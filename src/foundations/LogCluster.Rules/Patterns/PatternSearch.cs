@@ -3,9 +3,9 @@ using System.Text;
 namespace LogCluster.Rules.Patterns;
 
 /// <summary>
-/// One backtracking search of a <see cref="BoundedRegex"/>. It follows the preferred branch of each fork first, and remembers each fork that
-/// it has reached at each position: a second visit would fail like the first. Patterns such as <c>(a+)+$</c> therefore take linear time.
-/// Lookarounds and atomic groups are nested searches.
+/// One backtracking search of a <see cref="BoundedRegex"/>. It follows the preferred branch of each fork first, and remembers each fork
+/// that it has reached at each position: a second visit would fail like the first. Patterns such as <c>(a+)+$</c> therefore take linear
+/// time. Lookarounds and atomic groups are nested searches.
 /// </summary>
 internal sealed class PatternSearch(string text, long stepsMax)
 {

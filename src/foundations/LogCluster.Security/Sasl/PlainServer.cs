@@ -8,16 +8,22 @@ namespace LogCluster.Security.Sasl;
 /// <summary>PLAIN (RFC 4616), for the options <c>user_NAME="PASSWORD"</c> of <c>sasl.jaas.config</c>. Immutable.</summary>
 public sealed class PlainServer
 {
+    /// <summary>The JAAS option that also admits SCRAM users, including those of whom only a RabbitMQ password hash is known.</summary>
+    public const string ScramUsersOption = "scramUsers";
+
+    private readonly Func<string, string, Task<Identity>>? _others;
+
     /// <summary>Digests have one length, so the time of a comparison tells nothing about a password (CVE-2021-38153).</summary>
     private readonly Dictionary<string, byte[]> _digests;
 
-    public PlainServer(SecuritySettings settings)
+    public PlainServer(SecuritySettings settings, Func<string, string, Task<Identity>>? identifyScramUser = null)
     {
         _digests = JaasOptions
             .Of(settings)
             .Where(option => option.Key.StartsWith(JaasOptions.UserPrefix, StringComparison.Ordinal))
             .ToDictionary(option => option.Key[JaasOptions.UserPrefix.Length..], option => DigestOf(option.Value), StringComparer.Ordinal);
-        if (_digests.Count == 0)
+        _others = JaasOptions.Of(settings).GetValueOrDefault(ScramUsersOption) == "true" ? identifyScramUser : null;
+        if (_digests.Count == 0 && _others is null)
             throw new InvalidDataException($"PLAIN has no users: name them in {JaasOptions.Key} or a JAAS file as user_NAME=\"PASSWORD\".");
     }
 
@@ -27,15 +33,15 @@ public sealed class PlainServer
         CryptographicOperations.FixedTimeEquals(DigestOf(password), _digests.GetValueOrDefault(user, new byte[SHA256.HashSizeInBytes]))
         && password.Length > 0;
 
-    public Task<SaslStep> RespondAsync(string message)
+    public async Task<SaslStep> RespondAsync(string message)
     {
         if (message.Split('\0', 4) is not [var authorizationId, { Length: > 0 } user, var password])
             throw SaslNames.Malformed();
         // First, or a refusal that is not slowed down would confirm the password.
         SaslNames.RefuseImpersonation(authorizationId, user);
-        if (!Accepts(user, password))
-            throw SaslNames.WrongPassword(user, Knows(user));
-        return Task.FromResult<SaslStep>(new SaslStep.Success("", new Identity(Principal.User(user))));
+        if (Accepts(user, password))
+            return new SaslStep.Success("", new Identity(Principal.User(user)));
+        return _others is null ? throw SaslNames.WrongPassword(user, Knows(user)) : new SaslStep.Success("", await _others(user, password));
     }
 
     private static byte[] DigestOf(string password) => SHA256.HashData(Encoding.UTF8.GetBytes(password));

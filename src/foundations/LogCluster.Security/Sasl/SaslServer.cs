@@ -76,7 +76,7 @@ public sealed class SaslServer
                 OAuth = new OAuthServer(settings, time);
                 return new(name, OAuth.RespondAsync, sessionMax);
             case SaslNames.Plain:
-                _plain = new PlainServer(settings);
+                _plain = new PlainServer(settings, async (user, password) => (await IdentifyAsync(user, password)).Identity);
                 return new(name, _plain.RespondAsync, sessionMax);
             default:
                 _scram.Add(new ScramServer(ScramMechanism.Find(name) ?? throw SaslNames.Unsupported(Key, name), accounts));

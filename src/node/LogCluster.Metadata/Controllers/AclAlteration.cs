@@ -4,6 +4,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Metadata.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
@@ -58,6 +59,12 @@ internal static class AclAlteration
 
         return new(response, [.. removed.Distinct().Select(id => new RemoveAccessControlEntryRecord { Id = id })]);
     }
+
+    /// <summary>Applies changes of the <see cref="AmqpCatalog"/>, which a broker has authorized and validated.</summary>
+    public static MetadataDecision<RpcResult<EmptyMessage>> AlterCatalog(MetadataImage image, AlterAmqpCatalogRequest request) =>
+        image.IsFinalizedAt(ReleaseLevel.V011)
+            ? new(new EmptyMessage(), [.. request.Records.Select(MetadataRecordCodec.Read).OfType<NoOpRecord>()])
+            : new(new Fault(ErrorCode.UnsupportedVersion, "The upgrade of the cluster is not finalized."), []);
 
     private static string? FaultOf(Acl acl) =>
         acl switch

@@ -144,6 +144,10 @@ public sealed class ClusterController : IStateMachine
 
     public Decision<DeleteAclsResponse> DeleteAcls(DeleteAclsRequest request) => AclAlteration.Delete(Image.Acls, request);
 
+    /// <inheritdoc cref="AclAlteration.AlterCatalog"/>
+    public Decision<RpcResult<EmptyMessage>> AlterAmqpCatalog(AlterAmqpCatalogRequest request) =>
+        AclAlteration.AlterCatalog(Image, request);
+
     public Decision<CreatePartitionsResponse> CreatePartitions(CreatePartitionsRequest request, MutatingClient? client = null) =>
         new PartitionCreation(_state, _random, request.ValidateOnly ? null : _mutations?.Open(client)).Decide(request);
 

@@ -40,7 +40,13 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             );
         }
 
-        return new(response, request.ValidateOnly ? [] : [.. records, .. EligibleLeaders.RecordsToEnable(image, defaults.Config, records)]);
+        var startsCatalog =
+            !image.IsFinalizedAt(ReleaseLevel.V011) && records.Exists(record => record.OwnLevel >= (short)ReleaseLevel.V011);
+        var permissions = startsCatalog ? new PermissionUpgrade(image, defaults.Config).Records() : [];
+        return new(
+            response,
+            request.ValidateOnly ? [] : [.. records, .. permissions, .. EligibleLeaders.RecordsToEnable(image, defaults.Config, records)]
+        );
     }
 
     private NodeId Controller => defaults.Self;
@@ -76,6 +82,8 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             FeatureLevels.MetadataVersionName => FaultOfMetadataVersion(feature, level, type),
             FeatureLevels.KRaftVersionName when level < LevelOf(feature) => invalid + "Can't downgrade the version of this feature.",
             FeatureLevels.KRaftVersionName => quorum.UpgradeFault,
+            _ when feature == SupportedFeatures.Own.Name && level < (short)ReleaseLevel.V011 && !image.Acls.Catalog.IsEmpty => invalid
+                + "An older release would lose the RabbitMQ permissions, limits and parameters of this cluster.",
             _ => null,
         };
     }

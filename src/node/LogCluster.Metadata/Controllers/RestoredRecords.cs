@@ -3,6 +3,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Protocol.Rpc;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -30,6 +31,8 @@ internal static class RestoredRecords
                 ConfigRecord { ResourceType: ConfigResource.GroupType } setting => ValueOf(setting) is null,
                 UserScramCredentialRecord user => !image.Credentials.Users.ContainsKey(user.Name),
                 AccessControlEntryRecord acl => !acls.Contains(AclImage.AclOf(acl)),
+                NoOpRecord => image.IsFinalizedAt(ReleaseLevel.V011)
+                    && CatalogEntry.In(record).All(entry => image.Acls.Catalog.Find(entry.Key) is null),
                 ClientQuotaRecord quota => image.Quotas.Find(QuotaImage.EntityOf(quota), quota.Key) is null,
                 _ => false,
             };

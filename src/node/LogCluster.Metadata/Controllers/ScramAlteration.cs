@@ -22,7 +22,7 @@ internal static class ScramAlteration
         {
             var fault = image.Require(MetadataVersions.Scram, "SCRAM") ?? ofUser.First().Fault ?? (ofUser.Skip(1).Any() ? Twice : null);
             if (fault is null)
-                records.Add(ofUser.First().Record!);
+                records.AddRange([.. CatalogRemovals(image, ofUser.First()), ofUser.First().Record!]);
             response.Results.Add(
                 new()
                 {
@@ -34,6 +34,17 @@ internal static class ScramAlteration
         }
 
         return new(response, records);
+    }
+
+    /// <summary>Removes the tags and permissions of a deleted user, and any that a new user would inherit from a former one.</summary>
+    private static IEnumerable<IMetadataRecord> CatalogRemovals(MetadataImage image, Change change)
+    {
+        var credentialCount = image.Credentials.Users.GetValueOrDefault(change.User)?.Count ?? 0;
+        var isDeletedOrNew =
+            change.Record is RemoveUserScramCredentialRecord
+                ? credentialCount == 1
+                : credentialCount == 0 && !image.Acls.Catalog.HasUser(change.User);
+        return isDeletedOrNew ? image.Acls.Catalog.RecordsToRemove(change.User) : [];
     }
 
     private static Change Delete(CredentialsImage image, AlterUserScramCredentialsRequest.ScramCredentialDeletion deletion)

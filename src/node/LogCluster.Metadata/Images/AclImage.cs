@@ -6,16 +6,19 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>The ACLs of the cluster (KIP-801). Immutable.</summary>
+/// <summary>The grants of the cluster: its ACLs (KIP-801) and its RabbitMQ permissions. Immutable.</summary>
 public sealed class AclImage
 {
     private readonly Lazy<AclSet> _set;
 
-    private AclImage(ImmutableSortedDictionary<Uuid, Acl> byId) => (ById, _set) = (byId, new(() => new AclSet(byId.Values)));
+    private AclImage(ImmutableSortedDictionary<Uuid, Acl> byId, AmqpCatalog catalog, Lazy<AclSet>? set = null) =>
+        (ById, Catalog, _set) = (byId, catalog, set ?? new(() => new AclSet(byId.Values)));
 
-    public static AclImage Empty { get; } = new(ImmutableSortedDictionary<Uuid, Acl>.Empty);
+    public static AclImage Empty { get; } = new(ImmutableSortedDictionary<Uuid, Acl>.Empty, AmqpCatalog.Empty);
 
     public ImmutableSortedDictionary<Uuid, Acl> ById { get; }
+
+    public AmqpCatalog Catalog { get; }
 
     /// <summary>Built at its first use, so a replay of many records builds it once.</summary>
     public AclSet Set => _set.Value;
@@ -24,13 +27,19 @@ public sealed class AclImage
     public AclImage With(IMetadataRecord record) =>
         record switch
         {
-            AccessControlEntryRecord added => new(ById.SetItem(added.Id, AclOf(added))),
-            RemoveAccessControlEntryRecord removed => new(ById.Remove(removed.Id)),
+            AccessControlEntryRecord added => new(ById.SetItem(added.Id, AclOf(added)), Catalog),
+            RemoveAccessControlEntryRecord removed => new(ById.Remove(removed.Id), Catalog),
+            NoOpRecord { AmqpEntries: [_, ..] } => new(
+                ById,
+                CatalogEntry.In(record).Aggregate(Catalog, (catalog, entry) => catalog.With(entry)),
+                _set
+            ),
             _ => this,
         };
 
     /// <summary>The records for a snapshot.</summary>
-    public IEnumerable<IMetadataRecord> Records() => ById.Select(entry => RecordOf(entry.Key, entry.Value));
+    public IEnumerable<IMetadataRecord> Records() =>
+        ById.Select(entry => RecordOf(entry.Key, entry.Value)).Concat<IMetadataRecord>(Catalog.Entries.Select(entry => entry.ToRecord()));
 
     public static AccessControlEntryRecord RecordOf(Uuid id, Acl acl) =>
         new()

@@ -21,6 +21,10 @@ public sealed record CredentialsImage
 
     public ScramCredential? Find(string user, ScramMechanism mechanism) => Users.GetValueOrDefault(user)?.GetValueOrDefault(mechanism.Code);
 
+    /// <summary>Returns the RabbitMQ password hash of a user; null unless all of its credentials have one.</summary>
+    public byte[]? RabbitHashOf(string user) =>
+        Of(user).Values.ToList() is [var first, ..] all && all.TrueForAll(one => one.RabbitHash is [_, ..]) ? first.RabbitHash : null;
+
     /// <summary>The secret of a token; in Base64 it is the password. No record has it.</summary>
     /// <param name="secretKey"><c>delegation.token.secret.key</c></param>
     public static byte[] HmacOf(string tokenId, string secretKey) =>

@@ -62,25 +62,27 @@ public readonly struct Access
     /// </summary>
     public bool IsNode => Allows(AclOperation.ClusterAction, Resource.Cluster);
 
+    /// <summary>Whether to ignore RabbitMQ tags and permissions.</summary>
+    public bool UsesOnlyAcls { get; init; }
+
+    private AccessPolicy Policy => UsesOnlyAcls ? _authorizer.Policy! : _authorizer.PolicyFor(_caller);
+
     private AclSet? Acls => _authorizer.Image?.Acls.Set;
 
-    public bool Allows(AclOperation operation, Resource resource) =>
-        IsUnlimited || _authorizer.Policy!.Decide(Acls, _caller, operation, resource).IsAllowed;
+    public bool Allows(AclOperation operation, Resource resource) => IsUnlimited || Decide(operation, resource).IsAllowed;
 
     /// <inheritdoc cref="AccessPolicy.AllowsAny"/>
-    public bool AllowsAny(AclOperation operation, ResourceType type) =>
-        IsUnlimited || _authorizer.Policy!.AllowsAny(Acls, _caller, operation, type);
+    public bool AllowsAny(AclOperation operation, ResourceType type) => IsUnlimited || Policy.AllowsAny(Acls, _caller, operation, type);
 
     /// <inheritdoc cref="AccessPolicy.AllowsAll"/>
-    public bool AllowsAll(AclOperation operation, ResourceType type) =>
-        IsUnlimited || _authorizer.Policy!.AllowsAll(Acls, _caller, operation, type);
+    public bool AllowsAll(AclOperation operation, ResourceType type) => IsUnlimited || Policy.AllowsAll(Acls, _caller, operation, type);
 
     /// <summary>Checks an operation, and audits a denial; null if it is allowed.</summary>
     public Fault? Check(AclOperation operation, Resource resource)
     {
         if (IsUnlimited)
             return null;
-        var decision = _authorizer.Policy!.Decide(Acls, _caller, operation, resource);
+        var decision = Decide(operation, resource);
         if (decision.IsAllowed)
             return null;
         _authorizer.Audit.Denied(_caller, _request, operation, resource, decision);
@@ -150,6 +152,17 @@ public readonly struct Access
         }
 
         return null;
+    }
+
+    private AccessDecision Decide(AclOperation operation, Resource resource)
+    {
+        var decision = Policy.Decide(Acls, _caller, operation, resource);
+        return
+            decision is { IsAllowed: false, Rule: null }
+            && !UsesOnlyAcls
+            && _authorizer.PermitsQueueStorage?.Invoke(_caller, operation, resource) == true
+            ? new(true, "the user has read permission on the queue")
+            : decision;
     }
 
     private Fault? CheckWork(ConfigResource resource, List<(string Key, string? Value)> settings, ExchangeSource? source)

@@ -1,12 +1,22 @@
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Rules;
 
 namespace LogCluster.Node.Authorization;
 
-/// <summary>A node's policy, the ACLs in force and its audit log. Requests use it through an <see cref="Access"/>. Thread-safe.</summary>
+/// <summary>
+/// Authorizes callers by two kinds of grant: Kafka ACLs, and RabbitMQ tags and permissions (decision 0025). A DENY ACL overrides both.
+/// Requests use it through an <see cref="Access"/>. Thread-safe.
+/// </summary>
 /// <param name="policy">Null without <c>authorizer.class.name</c>: everybody may do everything.</param>
 public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
 {
+    private readonly AccessPolicy? _ofAdministrators = policy is { AdministratorTagManagesCluster: true }
+        ? policy with
+        {
+            IsForAdministrator = true,
+        }
+        : null;
     private volatile MetadataImage? _image;
 
     public AccessPolicy? Policy => policy;
@@ -24,6 +34,22 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
     }
 
     public bool IsReady => policy is null || _image is not null;
+
+    /// <summary>
+    /// Returns whether a RabbitMQ permission grants an operation on the topic or group that stores a queue. Set by the queue service.
+    /// </summary>
+    public Func<Caller, AclOperation, Resource, bool>? PermitsQueueStorage { get; set; }
+
+    /// <summary>Returns the catalog entries that may apply to a caller. Only principals of the type User have any.</summary>
+    public AmqpCatalog CatalogFor(Caller caller) =>
+        caller.Principal is { Type: Principal.UserType, Name.Length: > 0 } && _image is { } image ? image.Acls.Catalog : AmqpCatalog.Empty;
+
+    public bool HasTag(Caller caller, string tag) => CatalogFor(caller).TagsOf(caller.Principal.Name).Contains(tag, StringComparer.Ordinal);
+
+    /// <summary>Returns whether the administrator tag gives a caller every Kafka permission.</summary>
+    public bool IsClusterAdministrator(Caller caller) => _ofAdministrators is not null && HasTag(caller, AmqpCatalog.AdministratorTag);
+
+    internal AccessPolicy PolicyFor(Caller caller) => (IsClusterAdministrator(caller) ? _ofAdministrators : policy)!;
 
     public Access AccessOf(in Client client) => AccessOf(client.Sender);
 

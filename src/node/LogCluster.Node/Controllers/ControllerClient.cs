@@ -261,6 +261,13 @@ public sealed class ControllerClient(
     public Task<AllocateProducerIdsResponse> AllocateProducerIdsAsync(AllocateProducerIdsRequest request) =>
         SendCommandAsync(request, response => response.ErrorCode, machine => machine.AllocateProducerIds(request));
 
+    /// <inheritdoc cref="ClusterController.AlterAmqpCatalog"/>
+    public Task<RpcResult<EmptyMessage>> AlterAmqpCatalogAsync(AlterAmqpCatalogRequest request, MetadataImage image) =>
+        RunOnActiveControllerAsync(
+            local => local.RunAsync((machine, _) => machine.AlterAmqpCatalog(request)),
+            controller => channel!.RpcTo(controller, image).CallAsync(RpcCalls.AlterAmqpCatalog, request)
+        );
+
     /// <inheritdoc cref="ClusterController.RestoreMetadata"/>
     public Task<RpcResult<EmptyMessage>> RestoreMetadataAsync(RestoreMetadataRequest request, MetadataImage image) =>
         RunOnActiveControllerAsync(

@@ -23,6 +23,9 @@ public static class AuthorizerSettings
             AccessPolicy.TryParseUsers(users)
                 ?? throw new BrokerConfigurationException($"super.users is {users}, but needs the form User:alice;User:bob."),
             config.AllowEveryoneIfNoAclFound
-        );
+        )
+        {
+            AdministratorTagManagesCluster = config.AmqpAdministratorManagesCluster,
+        };
     }
 }

@@ -69,17 +69,20 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
             : Task.CompletedTask;
 
     /// <summary>
-    /// Serves a call of that API for a client of Kafka's protocol, which may change only queues, exchanges, bindings and connections. It
-    /// starts no AMQP on a node without it, and only a declaration creates the topology.
+    /// Serves a call of that API for logctl or the console. It starts no AMQP on a node without it. Only a PUT, or listing the virtual
+    /// hosts, creates the topology.
     /// </summary>
     private async Task<RpcResult<HttpReply>> ManageForToolAsync(Caller caller, string method, HttpCall call)
     {
         if (_built is not { } service)
             return new HttpReply();
-        var request = new ManagementRequest(caller, method, call.Target) { ReadBodyAsync = () => Task.FromResult(call.Body) };
+        var request = new ManagementRequest(caller, method, call.Target)
+        {
+            ReadBodyAsync = () => Task.FromResult(call.Body),
+            IsFromTool = true,
+        };
         var isServed =
-            (method == "GET" || request.Path is ["queues" or "exchanges" or "bindings" or "connections", ..])
-            && (method == "PUT" || node.Replication.Image.FindTopic(SystemTopic.AmqpTopology.Name) is not null);
+            method == "PUT" || request.Path is ["vhosts"] || node.Replication.Image.FindTopic(SystemTopic.AmqpTopology.Name) is not null;
         var response = isServed ? await new AmqpNode(service).ManageAsync(request) : ManagementResponse.Missing;
         return new HttpReply { Status = response.Status, Body = response.Body };
     }

@@ -1,10 +1,14 @@
 using System.Collections;
 using LogCluster.Amqp.Management;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.Rules;
+using LogCluster.Security.Sasl;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Server.Configuration;
@@ -19,42 +23,8 @@ internal sealed partial class RabbitImage
 
     private const string Guest = "guest";
     private const string AuthorizerKey = "authorizer.class.name";
-    private const string LoginsOrigin = "default for RabbitMQ's users";
+    private const string LoginsOrigin = PermissionUpgrade.RabbitDefaultsOrigin;
     private const string OwnFolder = "logcluster";
-
-    /// <summary>
-    /// A key with one of these words may be all that keeps somebody out. A node alone would also lose what a cluster keeps.
-    /// </summary>
-    private static readonly string[] Protections =
-    [
-        "ssl",
-        "tls",
-        "auth",
-        "login",
-        "loopback",
-        "user",
-        "pass",
-        "credential",
-        "permission",
-        "trust",
-        "restrict",
-        "listener",
-        "proxy_protocol",
-        "definitions",
-        "cluster_formation",
-        "cluster_nodes",
-    ];
-
-    /// <summary>The keys of logging, and of the protocols whose ports stay closed.</summary>
-    private static readonly string[] Harmless = ["log.", "mqtt.", "stomp.", "stream.", "web_mqtt.", "web_stomp.", "prometheus."];
-
-    private static readonly string[] ServedPlugins =
-    [
-        "rabbitmq_management",
-        "rabbitmq_management_agent",
-        "rabbitmq_delayed_message_exchange",
-        "rabbitmq_consistent_hash_exchange",
-    ];
 
     /// <summary>With one of these, the operator has decided who gets in, or other nodes must.</summary>
     private static readonly string[] SecurityKeys =
@@ -66,17 +36,25 @@ internal sealed partial class RabbitImage
         "controller.quorum.bootstrap.servers",
     ];
 
+    private static readonly (string Theirs, string Ours)[] Equivalents =
+    [
+        ("default_vhost", "amqp.virtual.hosts"),
+        ("cluster_name", "logcluster.console.name"),
+        ("consumer_timeout", "amqp.consumer.timeout.ms"),
+    ];
+
     /// <summary>The served settings, by the one key that stands for all their spellings.</summary>
     private readonly Dictionary<string, RabbitSetting> _served = new(StringComparer.Ordinal);
     private readonly List<RabbitSetting> _unserved = [];
 
     private RabbitImage(List<RabbitSetting> settings)
     {
-        foreach (var setting in settings.Where(setting => !IsSoAnyway(setting)))
+        foreach (var setting in settings.Select(RabbitKeys.Normalized))
         {
-            if (ServedKeyOf(setting) is { } key)
-                _served[key] = setting;
-            else
+            var effect = RabbitKeys.EffectOf(setting);
+            if (effect == RabbitEffect.Applied)
+                _served[setting.Key] = setting;
+            else if (effect != RabbitEffect.Default)
                 _unserved.Add(setting);
         }
     }
@@ -95,34 +73,51 @@ internal sealed partial class RabbitImage
             : null;
 
     /// <summary>Whether every port asks for a login because of these settings.</summary>
-    public static bool HasAddedLogins(NodeConfig config) => config.Effective(AuthorizerKey).Origin == LoginsOrigin;
+    public static bool HasAddedLogins(NodeConfig config) => PermissionUpgrade.UsesRabbitDefaults(config);
 
     /// <summary>Returns the values that these settings add to <paramref name="given"/>, which override them.</summary>
     public List<ConfigValue> Complete(List<ConfigValue> given)
     {
         bool IsGiven(string key) => given.Exists(value => value.Key == key);
 
+        var listeners = new RabbitListeners(_served);
+        var translatesSecurity = IsImage && !Array.Exists(SecurityKeys, IsGiven) && !IsGiven(ListenersKey);
         if (_unserved.Find(Protects) is { } protection)
             throw new BrokerConfigurationException(
-                $"LogCluster does not serve {protection.Origin}, and would be less safe without it. Remove it, and see docs/containers.md."
+                $"The security setting {protection.Origin} is not supported with this value. Remove it, and see docs/containers.md."
+            );
+        if (!translatesSecurity && listeners.SecuritySetting is { } overridden)
+            throw new BrokerConfigurationException(
+                $"{overridden.Origin} cannot be combined with LogCluster's own listener or security settings. Use only one of the two."
+            );
+        if (_unserved.Find(setting => setting.IsFromConf && RabbitKeys.EffectOf(setting) == RabbitEffect.Unknown) is { } unknown)
+            throw new BrokerConfigurationException(
+                $"{unknown.Origin} is not a known RabbitMQ setting. Correct its spelling, or remove it."
             );
         List<ConfigValue> added = [];
-        if (ValueOf("default_vhost") is { } host)
-            added.Add(new("amqp.virtual.hosts", host, ConfigSource.StaticBroker, _served["default_vhost"].Origin));
-        if (ValueOf("cluster_name") is { } name)
-            added.Add(new("logcluster.console.name", name, ConfigSource.StaticBroker, _served["cluster_name"].Origin));
+        foreach (var (theirs, ours) in Equivalents)
+        {
+            if (_served.GetValueOrDefault(theirs) is { } setting)
+                added.Add(new(ours, setting.Value, ConfigSource.StaticBroker, setting.Origin));
+        }
         if ((IsImage || NamedUser is not null || _served.ContainsKey("load_definitions")) && !Array.Exists(SecurityKeys, IsGiven))
             added.AddRange([
-                new("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT", ConfigSource.StaticBroker, LoginsOrigin),
-                new("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512", ConfigSource.StaticBroker, LoginsOrigin),
+                new("listener.security.protocol.map", listeners.ProtocolMap, ConfigSource.StaticBroker, LoginsOrigin),
+                new("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN", ConfigSource.StaticBroker, LoginsOrigin),
+                new(
+                    "sasl.jaas.config",
+                    $"org.apache.kafka.common.security.plain.PlainLoginModule required {PlainServer.ScramUsersOption}=\"true\";",
+                    ConfigSource.StaticBroker,
+                    LoginsOrigin
+                ),
+                new("amqp.administrator.manages.cluster", "true", ConfigSource.StaticBroker, LoginsOrigin),
                 new(AuthorizerKey, AccessPolicy.ClassName, ConfigSource.StaticBroker, LoginsOrigin),
             ]);
         if (!IsImage)
             return added;
-        var port = ValueOf("node_port") ?? "5672";
-        var address = port.Contains(':', StringComparison.Ordinal) ? port : $"{ValueOf("node_ip_address")}:{port}";
-        added.Add(OfImage(ListenersKey, $"PLAINTEXT://{address}"));
-        added.Add(OfImage("amqp.management.listener", $"{ValueOf("management.tcp.ip")}:{ValueOf("management.tcp.port") ?? "15672"}"));
+        added.AddRange(
+            listeners.Settings().Where(setting => setting.Value is { Length: > 0 }).Select(setting => OfImage(setting.Key, setting.Value!))
+        );
         var own = given.FindLast(value => value.Key is "log.dirs" or "log.dir")?.Value;
         if (own is null)
             added.Add(OfImage("log.dirs", Path.Combine(DataFolder, OwnFolder)));
@@ -146,6 +141,12 @@ internal sealed partial class RabbitImage
                 )
                 {
                     IsImplied = NamedUser is null,
+                    Tags = DefaultTags(),
+                    Patterns =
+                    [
+                        .. Enum.GetValues<PermissionKind>()
+                            .Select(kind => ValueOf($"default_permissions.{AclWords.Of(kind)}") ?? CatalogEntry.AnyName),
+                    ],
                     OwnsCluster = hasOurLogins,
                 };
         var files = _served.GetValueOrDefault("load_definitions") is { } setting ? Explained(() => DefinitionsAt(setting)) : [];
@@ -154,11 +155,19 @@ internal sealed partial class RabbitImage
 
     public void LogUnserved(NodeConfig config, ILoggerFactory logging)
     {
-        List<string> ofImage = ["mnesia_base", "node_port", "node_ip_address", "management.tcp.port", "management.tcp.ip"];
+        List<string> ofImage =
+        [
+            "mnesia_base",
+            "node_port",
+            "node_ip_address",
+            "management.tcp.port",
+            "management.tcp.ip",
+            .. _served.Keys.Where(key => key.StartsWith("listeners.", StringComparison.Ordinal)),
+        ];
         if (config.AmqpListeners.Any(listener => listener.EndsWith($":{ValueOf("node_port")}", StringComparison.Ordinal)))
             ofImage.Remove("node_port");
         var names = _unserved
-            .Concat(IsImage ? [] : ofImage.Select(_served.GetValueOrDefault).OfType<RabbitSetting>())
+            .Concat(IsImage ? new RabbitListeners(_served).Unused : ofImage.Select(_served.GetValueOrDefault).OfType<RabbitSetting>())
             .Select(setting => setting.Origin);
         var log = logging.CreateLogger(LogLevels.NameOf(LogArea.Node));
         if (string.Join(", ", names.Distinct(StringComparer.Ordinal)) is { Length: > 0 } text)
@@ -170,33 +179,14 @@ internal sealed partial class RabbitImage
     private static ConfigValue OfImage(string key, string value) =>
         new(key, value, ConfigSource.StaticBroker, "default in the place of RabbitMQ's image");
 
-    /// <summary>True for a setting that asks for what the node does without it.</summary>
-    private static bool IsSoAnyway(RabbitSetting setting) =>
-        (setting.Key, setting.Value) switch
-        {
-            ("loopback_users", "none" or "[]") or ("loopback_users.guest", "false") => true,
-            ("default_user_tags.administrator", "true") => true,
-            ("default_permissions.configure" or "default_permissions.read" or "default_permissions.write", ".*") => true,
-            ("management.listener.ssl" or "ssl", "false") or ("listeners.ssl" or "anonymous_login_user", "none") => true,
-            ("auth_backends.1", "internal" or "rabbit_auth_backend_internal") => true,
-            ("definitions.import_backend", "local_filesystem") or ("log.console", "true") => true,
-            ("plugin", var name) => ServedPlugins.Contains(name, StringComparer.Ordinal),
-            _ => false,
-        };
-
-    private static string? ServedKeyOf(RabbitSetting setting) =>
-        setting.Key switch
-        {
-            // RabbitMQ would decrypt such a value, and Erlang's formats have values that are not read.
-            _ when setting.Value is "" or "none" || setting.Value.StartsWith("encrypted:", StringComparison.Ordinal) => null,
-            "default_user" or "default_pass" or "default_vhost" or "cluster_name" or "data_dir" or "mnesia_base" => setting.Key,
-            "load_definitions" or "management.load_definitions" or "definitions.local.path" => "load_definitions",
-            "node_port" or "listeners.tcp.default" or "listeners.tcp.1" or "listeners.tcp.local" or "tcp_listeners" => "node_port",
-            "management.tcp.port" or "management.listener.port" => "management.tcp.port",
-            "management.tcp.ip" or "management.listener.ip" => "management.tcp.ip",
-            "node_ip_address" => setting.Key,
-            _ => null,
-        };
+    private List<string> DefaultTags()
+    {
+        const string Prefix = "default_user_tags.";
+        var given = _served.Values.Where(setting => setting.Key.StartsWith(Prefix, StringComparison.Ordinal)).ToList();
+        return given is []
+            ? [AmqpCatalog.AdministratorTag]
+            : [.. given.Where(tag => tag.Value == "true").Select(tag => tag.Key[Prefix.Length..])];
+    }
 
     private bool Protects(RabbitSetting setting) =>
         setting.Key switch
@@ -206,9 +196,7 @@ internal sealed partial class RabbitImage
                 && NamedUser is null
                 && !_served.ContainsKey("load_definitions")
                 && setting.Value != Guest,
-            "definitions.skip_if_unchanged" => false,
-            var key => !Array.Exists(Harmless, start => key.StartsWith(start, StringComparison.Ordinal))
-                && Array.Exists(Protections, word => key.Contains(word, StringComparison.Ordinal)),
+            _ => RabbitKeys.EffectOf(setting) == RabbitEffect.Rejected,
         };
 
     /// <summary>

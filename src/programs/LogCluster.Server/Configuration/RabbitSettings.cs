@@ -33,7 +33,11 @@ internal static partial class RabbitSettings
                 .Concat(FilesAt("config_files", $"{Folder}/conf.d"))
                 .Concat(FilesAt("advanced_config_file", $"{Folder}/advanced.config"))
         )
-            settings.AddRange(file.EndsWith(".config", StringComparison.Ordinal) ? OfTerms(file) : OfConf(file, environment));
+            settings.AddRange(
+                file.EndsWith(".config", StringComparison.Ordinal)
+                    ? OfTerms(file)
+                    : OfConf(file, environment).Select(one => one with { IsFromConf = true })
+            );
         foreach (var file in FilesAt("enabled_plugins_file", $"{Folder}/enabled_plugins"))
             settings.AddRange(
                 Word().Matches(WithoutComments(file)).Select(name => new RabbitSetting("plugin", name.Value, $"the plug-in {name.Value}"))
@@ -117,4 +121,8 @@ internal static partial class RabbitSettings
 }
 
 /// <param name="Origin">Names it for the user, without its value.</param>
-internal sealed record RabbitSetting(string Key, string Value, string Origin);
+internal sealed record RabbitSetting(string Key, string Value, string Origin)
+{
+    /// <summary>Whether it is a line of rabbitmq.conf or conf.d, in which every key must be known.</summary>
+    public bool IsFromConf { get; init; }
+}

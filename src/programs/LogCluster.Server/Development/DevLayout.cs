@@ -30,12 +30,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     private string FirstSteps =>
         HasRabbitLogins
-            ? $"""
-                Every port asks for a login. For logctl -b {AddressOf(1)} --command-config FILE, write into that file:
-                  security.protocol=SASL_PLAINTEXT
-                  sasl.mechanism=SCRAM-SHA-512
-                  sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="USER" password="PASSWORD";
-                """
+            ? $"Every port asks for a login. Try: logctl -b {AddressOf(1)} --user USER queues list"
             : $"""
                 Try in another terminal:
                   echo 'hello, world' | kcat -b {AddressOf(1)} -P -t greetings

@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
-using LogCluster.Protocol.Amqp;
 
-namespace LogCluster.Amqp.Management;
+namespace LogCluster.Metadata.Images;
 
 /// <summary>
 /// Turns a regular expression of RabbitMQ's permissions into the names and prefixes that match exactly the same, and back. RabbitMQ
@@ -22,16 +21,14 @@ internal sealed class PermissionPattern
 
     private PermissionPattern(string text) => _text = text;
 
-    private AmqpException Refusal =>
-        AmqpException.Precondition(
-            $"ACLs cannot express the pattern '{_text}'; use .* or up to {AlternativesMax} names and prefixes, as in ^(orders|shop\\..*)$"
-        );
+    private FormatException Refusal =>
+        new($"the pattern '{_text}' is not a list of anchored names and prefixes, so it requires \"logctl cluster finalize\" first");
 
-    /// <summary>Throws <see cref="AmqpException"/> for a pattern without such a form.</summary>
+    /// <summary>Throws <see cref="FormatException"/> for a pattern without such a form.</summary>
     public static HashSet<NameRange> Parse(string text)
     {
         if (text.Length > LengthMax || text.Any(char.IsControl))
-            throw AmqpException.Precondition($"a pattern has at most {LengthMax} characters, and no control characters");
+            throw new FormatException($"a pattern has at most {LengthMax} characters, and no control characters");
         // No queue or exchange has an empty name.
         var pattern = new PermissionPattern(
             text switch
