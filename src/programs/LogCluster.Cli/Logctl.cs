@@ -126,6 +126,7 @@ internal static class CommandTree
         root.Subcommands.Add(QueuesCommand.Create(common));
         root.Subcommands.Add(DeadLettersCommand.Create(common));
         root.Subcommands.Add(ExchangesCommand.Create(common));
+        root.Subcommands.Add(AmqpCommand.Create(common));
         root.Subcommands.Add(SchemasCommand.Create(common));
         root.Subcommands.Add(TransactionsCommand.Create(common));
         root.Subcommands.Add(HealthCommand.Create(common));

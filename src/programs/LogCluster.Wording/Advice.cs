@@ -9,9 +9,8 @@ public static class Advice
 {
     /// <summary>For a user that has only the tags and permissions of RabbitMQ.</summary>
     public const string OnlyPermissions =
-        "RabbitMQ's tags and permissions give no right on topics, groups and the cluster, so this user sees and may do little here. "
-        + "Use the default user, or add yours to super.users. "
-        + "If there is no default user, restart the node with a new RABBITMQ_DEFAULT_USER and its RABBITMQ_DEFAULT_PASS.";
+        "RabbitMQ permissions cover only the matching queues and exchanges; see logctl amqp permissions list. "
+        + "Topics, groups and the cluster require ACLs, or the administrator tag with amqp.administrator.manages.cluster=true.";
 
     public static string Explain(Exception failure) => SafeText.Escape(WithRemedy(failure), keepsLines: true);
 
@@ -45,7 +44,8 @@ public static class Advice
                 AdminFault.QueueAmbiguous => $"{e.Message} Name one with --vhost; a share group has the empty one.",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
                 _ when e is NoBrokerException && e.Message.Contains("credentials are not valid", StringComparison.Ordinal) =>
-                    $"{e.Message} A user that came from RabbitMQ with a hash must first log in to the console once.",
+                    $"{e.Message} For a user imported with a RabbitMQ password hash, add --sasl-mechanism PLAIN, "
+                        + "or log in to the console once.",
                 _ when e is HeldForFanOutException held => $"{e.Message} Go on with it, or add --cancel: "
                     + $"logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
                 _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",

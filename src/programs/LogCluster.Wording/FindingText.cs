@@ -124,6 +124,7 @@ public static class FindingText
 
             Finding.MessagesWait f => $"records of {(f.Work.IsTopic ? "exchange" : "group")} {f.Work.Name} wait: {f.Reason}",
             Finding.RightLost f => $"an owner of {f.Work} has lost a right: {f.Denial}. Grant it, or repeat the setting as another user",
+            Finding.RouteStopped f => f.Description,
             Finding.Ownerless f => $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. "
                 + "Repeat that setting as the user that should own it",
             Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Plural.Of(f.Count, "cron message")} without an owner. "

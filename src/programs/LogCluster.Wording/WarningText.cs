@@ -66,7 +66,15 @@ public static class WarningText
                 $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} "
                     + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",
             PlanWarning.LoginEnds w => $"{w.User} can no longer log in with a password. "
-                + "LogCluster closes its connections, but Apache Kafka does not. Its ACLs stay.",
+                + "LogCluster closes its connections, but Apache Kafka does not. "
+                + "Its ACLs stay, and its RabbitMQ permissions are deleted.",
+            PlanWarning.RouteLosesOwner w => $"This user owns {w.Route}, which stops when the user's ACLs or permissions are gone. "
+                + "First declare it again as another user.",
+            PlanWarning.BindingDeleted w => $"This also deletes the binding from {w.Exchange} to {w.Target}.",
+            PlanWarning.MessageParked w => $"The message goes to {Excerpt.OfNames(w.Queues)}, from where you can redrive it.",
+            PlanWarning.OriginsUnverified w =>
+                $"The redrive leaves {Plural.Of(w.Count, "message")} whose origin headers were set by a publisher. "
+                    + "To send those elsewhere, use logctl queues move.",
             PlanWarning.ConsumersPaused => "The consumers pause for a moment, and then go on.",
             PlanWarning.MessageSkipped => "No consumer gets this message again. All others stay as they are.",
             PlanWarning.RedrivenLettersEnded => "The letters that have been sent back, now or earlier, then leave this queue.",

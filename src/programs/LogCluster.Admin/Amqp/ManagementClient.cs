@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
+using LogCluster.Rules;
 
 namespace LogCluster.Admin.Amqp;
 
@@ -67,7 +68,27 @@ public sealed class ManagementClient(Cluster cluster)
         }
     }
 
-    internal async Task<bool> IsServedAsync() => (await ReadAsync("queue-names")).Status != 0;
+    /// <summary>Lists how finalizing release 0.11 changes the access of RabbitMQ users. Each change is a clause about its user.</summary>
+    public Task<List<(string User, string Change)>> PreviewUpgradeAsync() =>
+        ListAsync(row => ($"{row["user"]}", $"{row["change"]}"), "upgrade-preview");
+
+    /// <summary>Describes the bindings, alternate exchanges, dead-lettering and policies that no longer work.</summary>
+    internal async Task<List<string>> StoppedRoutesAsync() => await ListAsync(row => $"{row}", "stopped-routes").IfAllowedAsync() ?? [];
+
+    /// <summary>Describes the routes that work only as long as a user keeps its grants.</summary>
+    internal async Task<List<string>> RoutesOfAsync(string user) =>
+        await ListAsync(row => $"{row}", "users", user, "routes").IfAllowedAsync() ?? [];
+
+    /// <summary>Returns a user as the management API shows it; null if the caller cannot read it there.</summary>
+    internal async Task<JsonNode?> TryFindUserAsync(string user) => await ReadAsync("users", user) is (200, var json) ? json : null;
+
+    /// <summary>Returns whether the cluster is finalized at release 0.11, and so serves the administration calls of tools.</summary>
+    internal async Task<bool> IsFinalizedAsync() =>
+        (await (await cluster.AnyAsync()).DescribeFeaturesAsync()).FinalizedFeatures.Exists(feature =>
+            feature.Name == SupportedFeatures.Own.Name && feature.MaxVersionLevel >= (short)ReleaseLevel.V011
+        );
+
+    public async Task<bool> IsServedAsync() => (await ReadAsync("queue-names")).Status != 0;
 
     internal Task<List<AmqpQueueRow>> QueuesAsync(string? host) => ListAsync(QueueOf, "queues", host);
 
@@ -122,13 +143,13 @@ public sealed class ManagementClient(Cluster cluster)
 
     internal Task CloseAsync(string connection) => ChangeAsync("DELETE", ["connections", connection]);
 
-    private static JsonObject TableOf(IEnumerable<KeyValuePair<string, string>> pairs, bool isTyped)
+    internal static JsonObject TableOf(IEnumerable<KeyValuePair<string, string>> pairs, bool isTyped)
     {
         var table = new JsonObject();
         foreach (var (name, text) in pairs)
         {
             // Exchanges and keys are names, even if they have only digits.
-            var mayBeTyped = isTyped && !name.StartsWith("x-dead-letter-", StringComparison.Ordinal);
+            var mayBeTyped = isTyped && !name.Contains("dead-letter-", StringComparison.Ordinal) && name != "alternate-exchange";
             table[name] =
                 mayBeTyped && long.TryParse(text, CultureInfo.InvariantCulture, out var number) ? (JsonNode)number
                 : mayBeTyped && bool.TryParse(text, out var flag) ? (JsonNode)flag
@@ -151,6 +172,8 @@ public sealed class ManagementClient(Cluster cluster)
             },
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
+            HasDeadLetterExchange =
+                (row["arguments"]?["x-dead-letter-exchange"] ?? row["effective_policy_definition"]?["dead-letter-exchange"]) is not null,
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
             Limit = (string?)row["topic"] == (string?)row["group"] ? new(LimitOf("max-length"), LimitOf("max-length-bytes")) : default,
             Consumers = [.. row["consumer_details"]?.AsArray().Select(one => ConsumerOf(one!)) ?? []],
@@ -243,7 +266,7 @@ public sealed class ManagementClient(Cluster cluster)
         [.. (await GetAsync(path))?.AsArray().Select(row => read(row!)) ?? []];
 
     /// <summary>Null if there is no such thing.</summary>
-    private async Task<JsonNode?> GetAsync(params string?[] path) =>
+    internal async Task<JsonNode?> GetAsync(params string?[] path) =>
         await ReadAsync(path) switch
         {
             (0 or 404, _) => null,
@@ -255,7 +278,7 @@ public sealed class ManagementClient(Cluster cluster)
         ResultOf(await cluster.CallAnyAsync(RpcCalls.ReadAmqp, new() { Method = "GET", Target = PathOf(path) }));
 
     /// <summary>It tries no second broker, because the first one may have made the change.</summary>
-    private async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null)
+    internal async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null)
     {
         var broker = await cluster.AnyAsync();
         var request = new HttpCall
@@ -283,6 +306,8 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
     public required string[] Arguments { get; init; }
 
     public required string? Policy { get; init; }
+
+    public required bool HasDeadLetterExchange { get; init; }
 
     public required string? MissingExchange { get; init; }
 

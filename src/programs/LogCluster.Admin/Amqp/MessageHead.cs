@@ -26,6 +26,11 @@ public static class MessageHead
         return ObjectOf(route.Concat(message.Properties.ToFields()), DepthMax);
     }
 
+    /// <summary>
+    /// Returns whether the cluster dead-lettered a message, and so wrote its x-death header. No AMQP publisher can set this.
+    /// </summary>
+    internal static bool IsDeadLetter(byte[]? head) => AmqpMessage.TryJoin(head, []) is { IsDeadLetter: true };
+
     private static string TextOf(ReadOnlySpan<byte> bytes) =>
         Utf8.IsValid(bytes) ? Encoding.UTF8.GetString(bytes) : $"base64:{Convert.ToBase64String(bytes)}";
 

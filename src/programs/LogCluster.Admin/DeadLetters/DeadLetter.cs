@@ -35,6 +35,9 @@ public sealed record DeadLetter(
     /// <summary>Key, value and headers were read from the origin.</summary>
     public bool IsRestored { get; init; }
 
+    /// <summary>Whether the origin is known only from headers that an AMQP publisher set.</summary>
+    internal bool IsOriginFromPublisher { get; private init; }
+
     /// <summary>Whether a redrive sends this one of the <see cref="OwnHeaders"/>. The record has already waited for its delay.</summary>
     internal static bool IsRedriven(string header) => header != QueueHeaders.RedriveOf && !QueueHeaders.IsTiming(header);
 
@@ -42,13 +45,19 @@ public sealed record DeadLetter(
     {
         if (record.Header(QueueHeaders.DeadKeyless) is not null)
             record = record with { Key = null, Headers = [.. record.Headers.Where(header => header.Key != QueueHeaders.DeadKeyless)] };
-        return DeadLetterFormat.ReadAny(record) ?? new(record, null, null, null, null, null, null, null, null);
+        var letter = DeadLetterFormat.ReadAny(record) ?? new(record, null, null, null, null, null, null, null, null);
+        // The cluster writes the head of an AMQP message after the publisher's headers, and its own headers after that.
+        var added = record.Headers.SkipWhile(header => header.Key != MessageHead.Header).ToList();
+        return letter with
+        {
+            IsOriginFromPublisher = added.Count > 0 && DeadLetterFormat.ReadAny(record with { Headers = [.. added] }) is null,
+        };
     }
 
-    /// <summary>A letter that has died in RabbitMQ names its origin only in x-death, by the name of a queue.</summary>
+    /// <summary>A parked message, or one that died in RabbitMQ, names its origin only in x-death, by the name of a queue.</summary>
     /// <param name="topics">Those of the queues that may be its origin, by name.</param>
     internal DeadLetter WithHistory(Dictionary<string, string> topics) =>
-        Topic is null
+        (Topic is null || IsOriginFromPublisher)
         && topics.Count > 0
         && MessageHead.Find(Record.Headers)?["headers"]?["x-death"] is JsonArray and [JsonObject latest, ..]
         && topics.TryGetValue($"{latest["queue"]}", out var origin)
@@ -56,6 +65,7 @@ public sealed record DeadLetter(
             {
                 Writer = "RabbitMQ",
                 Topic = origin,
+                IsOriginFromPublisher = !MessageHead.IsDeadLetter(Record.Header(MessageHead.Header)),
                 Reason = $"{latest["reason"]}",
             }
             : this;

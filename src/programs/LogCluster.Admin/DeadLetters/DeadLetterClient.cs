@@ -79,7 +79,10 @@ public sealed partial class DeadLetterClient(AdminClient admin)
                 old.Redriven + (isRedriven ? 1 : 0),
                 Math.Min(old.FirstMs, timeMs),
                 Math.Max(old.LastMs, timeMs)
-            );
+            )
+            {
+                Unverified = old.Unverified + (letter.IsOriginFromPublisher && !isRedriven ? 1 : 0),
+            };
         }
 
         return [.. counts.Values.OrderByDescending(count => count.Count)];
@@ -197,4 +200,7 @@ public sealed record DeadLetterQuery(
 public sealed record DeadLetterCount(DeadLetterFilter Kind, long Count, long Redriven, long FirstMs, long LastMs)
 {
     public long Waiting => Count - Redriven;
+
+    /// <summary>The waiting letters whose origin only their publisher states.</summary>
+    internal long Unverified { get; init; }
 }

@@ -175,6 +175,9 @@ public abstract record Finding
     /// <param name="Denial">A clause that names the owner and the right.</param>
     public sealed record RightLost(ResourceName Work, string Denial) : Finding;
 
+    /// <summary>An AMQP binding, alternate exchange, dead-letter route or policy no longer works.</summary>
+    public sealed record RouteStopped(string Description) : Finding;
+
     public sealed record Ownerless(ResourceName Work, IReadOnlyList<string> Topics) : Finding;
 
     public sealed record CronsOwnerless(string Exchange, long Count) : Finding;

@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 
 namespace LogCluster.Admin.Health;
@@ -52,6 +53,16 @@ public static class HealthReport
             {
                 await CheckAsync("moves", () => PartitionChecks.MovesAsync(admin)),
                 await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
+                await CheckAsync("routing", async () =>
+                    (
+                        null,
+                        [
+                            .. (await new ManagementClient(admin.Cluster).StoppedRoutesAsync()).Select(route => new Finding.RouteStopped(
+                                route
+                            )),
+                        ]
+                    )
+                ),
                 await CheckAsync("schemas", () => SchemaRegistryChecks.RunAsync(admin)),
                 await CheckAsync("backup", async () => BackupChecks.Of(await admin.Backups.TryDescribeAsync())),
             }.Where(check => check.Summary is not null || !check.IsHealthy),

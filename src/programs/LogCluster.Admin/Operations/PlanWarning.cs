@@ -97,5 +97,14 @@ public abstract record PlanWarning
 
     public sealed record ConnectionsClosed(int Count) : PlanWarning;
 
+    public sealed record RouteLosesOwner(string Route) : PlanWarning;
+
+    public sealed record BindingDeleted(string Exchange, string Target) : PlanWarning;
+
+    public sealed record MessageParked(IReadOnlyList<string> Queues) : PlanWarning;
+
+    /// <summary>A redrive leaves these messages, because only their publishers say where they came from.</summary>
+    public sealed record OriginsUnverified(long Count) : PlanWarning;
+
     public sealed record LoginEnds(string User) : PlanWarning;
 }

@@ -50,7 +50,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
             await admin.Commits.CommitAsync(group, plan.Offsets.Moves.ToDictionary(move => move.Partition, move => move.To!.Value));
     }
 
-    private async Task<ConsumedRecord> ChooseInQueueAsync(TopicPartition partition, long? offset, CancellationToken cancellation)
+    internal async Task<ConsumedRecord> ChooseInQueueAsync(TopicPartition partition, long? offset, CancellationToken cancellation)
     {
         if ((await admin.Commits.OutlineAsync(group)).GetValueOrDefault(partition).Queue is not { } queue)
             throw new AdminException($"Group {group} has not read {partition}.");

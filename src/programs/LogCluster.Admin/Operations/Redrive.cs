@@ -16,12 +16,14 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
 {
     private const int ChunkSize = 500;
     private const int SessionTimeoutMs = 10_000;
+    private const string PublisherClaim = "A publisher set the headers that name the origin, and may have forged them.";
 
     private readonly GroupMembership _member = new(admin, RedriveLedger.GroupOf(query.Topic), [query.Topic], SessionTimeoutMs);
     private readonly DeadLetterSender _sender = new(admin.Cluster);
     private readonly ArrivedLetters _arrived = new();
 
     private TrustedOrigins? _trusted;
+    private bool _distrustsPublishers;
     private RefusedLetter? _firstRefused;
     private long _refusedCount;
     private long _sentCount;
@@ -55,12 +57,20 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 $"The origin of {Plural.Of(unknown, "record")} of {query.Topic} is unknown.",
                 AdminFault.OriginUnknown
             );
+        _distrustsPublishers = await admin.Acls.AreEnforcedAsync();
+        var unverifiedCount = _distrustsPublishers ? open.Sum(count => count.Unverified) : 0;
+        if (unverifiedCount > 0)
+            open = [.. open.Select(count => count with { Count = count.Count - count.Unverified }).Where(count => count.Waiting > 0)];
+        if (unverifiedCount > 0 && open is [])
+            throw new AdminException($"{PublisherClaim} Nothing in {query.Topic} can be redriven.", AdminFault.LettersUnnamed);
         var origins = open.Select(count => count.Kind.Topic!).Distinct(StringComparer.Ordinal).ToList();
         await RequireTrustAsync(origins);
         var metadata = await admin.Cluster.DescribeAsync(origins);
         List<PlanWarning> warnings = [.. origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name))];
         if (_trusted is { RestsOnHeaders: true })
             warnings.Add(new PlanWarning.OriginsFromHeaders(query.Topic, origins));
+        if (unverifiedCount > 0)
+            warnings.Add(new PlanWarning.OriginsUnverified(unverifiedCount));
         return new(open, warnings);
     }
 
@@ -72,6 +82,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     {
         if (plan.Open.Count == 0)
             return 0;
+        _distrustsPublishers = target is null && await admin.Acls.AreEnforcedAsync();
         await _member.JoinAsync();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var heartbeats = KeepAliveAsync(stop.Token);
@@ -157,6 +168,8 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var letters = await new DeadLetterClient(admin).RestoreAsync(chunk, cancellation);
             letters.RemoveAll(_arrived.Contains);
             _goneCount += letters.RemoveAll(letter => letter.IsPointer);
+            var unverified = letters.FindAll(letter => _distrustsPublishers && letter.IsOriginFromPublisher);
+            letters.RemoveAll(unverified.Contains);
             RequirePlanned(plan, letters);
             // A pointer makes the redrive read its origin, whatever the target is.
             await RequireTrustAsync(letters.Where(letter => target is null || letter.IsRestored).Select(letter => letter.Topic));
@@ -164,7 +177,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var first = chunk[0].Record.Offset;
             var targets = letters.Select(TargetOf).Distinct(StringComparer.Ordinal);
             await NoteAsync(ledger.Begin(partition, new(query.Filter, first, first, reach, WallClockMs, [.. targets])));
-            refused.AddRange(await SendAsync(letters, onSent));
+            refused.AddRange(await SendAsync(letters, unverified, onSent));
             await NoteAsync(
                 ledger.Complete(partition, new(query.Filter, from, reach, reach, Epoch: chunk[^1].Record.LeaderEpoch), refused)
             );
@@ -181,14 +194,15 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     }
 
     /// <summary>Returns the offsets of the letters that were refused.</summary>
-    private async Task<List<long>> SendAsync(List<DeadLetter> letters, Action<long> onSent)
+    private async Task<List<long>> SendAsync(List<DeadLetter> letters, List<DeadLetter> unverified, Action<long> onSent)
     {
         var refused = await _sender.SendAsync(letters, TargetOf);
-        _firstRefused ??= refused.FirstOrDefault();
-        _refusedCount += refused.Count;
         _sentCount += letters.Count - refused.Count;
         onSent(letters.Count - refused.Count);
-        return refused.ConvertAll(letter => letter.Offset);
+        refused.AddRange(unverified.Select(letter => new RefusedLetter(letter.Record.Partition, letter.Record.Offset, PublisherClaim)));
+        _firstRefused ??= refused.FirstOrDefault();
+        _refusedCount += refused.Count;
+        return [.. refused.Select(letter => letter.Offset).Order()];
     }
 
     private string TargetOf(DeadLetter letter) =>

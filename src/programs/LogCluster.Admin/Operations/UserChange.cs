@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Security;
 
@@ -6,12 +7,23 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Creates a user with a SCRAM password, changes its password, or deletes it.</summary>
 public sealed class UserChange(AdminClient admin, string user)
 {
+    private readonly ManagementClient _amqp = new(admin.Cluster);
+
     public async Task<UserPlan> PlanAsync(UserAction action)
     {
         var exists = (await admin.Users.ListAsync()).Contains(user);
         if (action != UserAction.Create)
             return exists
-                ? new(action, action == UserAction.Delete ? [new PlanWarning.LoginEnds(user)] : [])
+                ? new(
+                    action,
+                    action == UserAction.Delete
+                        ?
+                        [
+                            new PlanWarning.LoginEnds(user),
+                            .. (await _amqp.RoutesOfAsync(user)).Select(route => new PlanWarning.RouteLosesOwner(route)),
+                        ]
+                        : []
+                )
                 : throw new AdminException($"There is no user {user}.", AdminFault.UserUnknown);
         if (exists)
             throw new AdminException($"User {user} exists.", AdminFault.UserExists);
@@ -25,8 +37,17 @@ public sealed class UserChange(AdminClient admin, string user)
     /// <param name="password">A deletion needs none.</param>
     public Task ApplyAsync(UserPlan plan, string password = "") =>
         plan.Action == UserAction.Delete ? admin.Users.DeleteAsync(user)
-        : password.Length > 0 ? admin.Users.SetPasswordAsync(user, password)
+        : password.Length > 0 ? SetPasswordAsync(password)
         : throw new AdminException("The password is empty.", AdminFault.InvalidInput);
+
+    /// <summary>A user with a RabbitMQ password hash gets a new hash too, so that exported definitions stay complete.</summary>
+    private async Task SetPasswordAsync(string password)
+    {
+        if (await _amqp.TryFindUserAsync(user) is { } known && known["password_hash"] is not null && await _amqp.IsFinalizedAsync())
+            await _amqp.ChangeAsync("PUT", ["users", user], new() { ["password"] = password, ["tags"] = known["tags"]!.DeepClone() });
+        else
+            await admin.Users.SetPasswordAsync(user, password);
+    }
 }
 
 /// <summary>A change of a user that the cluster's state allows.</summary>

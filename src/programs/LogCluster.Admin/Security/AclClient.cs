@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Core.Security;
@@ -67,6 +68,11 @@ public sealed class AclClient(Cluster cluster)
         var acls = await ListAsync(new AclFilter(resource.Type, resource.Name, PatternType.Match));
         var known = await FindPolicyAsync();
         var policy = known ?? new AccessPolicy(new HashSet<Principal>(), AllowsWithoutAcl: false);
+        if (
+            policy.AdministratorTagManagesCluster
+            && (await new ManagementClient(cluster).TryFindUserAsync(caller.Principal.Name))?["tags"] is { } tags
+        )
+            policy = policy with { IsForAdministrator = tags.AsArray().Any(tag => (string?)tag == "administrator") };
         var set = new AclSet(acls);
         var decision = DecideAt(caller.Host);
         var others = acls.Select(acl => acl.Host)
@@ -87,8 +93,12 @@ public sealed class AclClient(Cluster cluster)
         {
             var users = await ConfigClient.ReadAsync(broker, ResourceName.Broker(id), "super.users");
             var isOpen = await ConfigClient.ReadAsync(broker, ResourceName.Broker(id), "allow.everyone.if.no.acl.found");
+            var byTag = await ConfigClient.ReadAsync(broker, ResourceName.Broker(id), "amqp.administrator.manages.cluster");
             return users is not null && AccessPolicy.TryParseUsers(users) is { } parsed
                 ? new(parsed, "true".Equals(isOpen, StringComparison.OrdinalIgnoreCase))
+                {
+                    AdministratorTagManagesCluster = "true".Equals(byTag, StringComparison.OrdinalIgnoreCase),
+                }
                 : null;
         }
         catch (AdminException e) when (e.Error == ErrorCode.ClusterAuthorizationFailed)

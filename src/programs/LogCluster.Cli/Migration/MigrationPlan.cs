@@ -85,6 +85,12 @@ internal sealed class MigrationPlan
             plan._ownPermissions = plan._sections["permissions"].FindAll(permission => NameOf(permission) == source.User);
         plan.LeaveUsers(ofTarget, target.User, hasAllHosts: hosts is []);
         plan.LeaveBindingsOfRabbit();
+        foreach (
+            var name in Items(export["global_parameters"])
+                .Select(NameOf)
+                .Where(name => hosts is [] && name is not ("cluster_name" or "cluster_tags" or "internal_cluster_id"))
+        )
+            plan.Remarks.Add(new($"{name} (global parameters)", "not copied, because it configures the source cluster", IsObstacle: false));
         plan.NoteClients(Items(await source.GetAsync("connections?columns=vhost,protocol", cancellation)));
         plan.LeaveTemporaryQueues();
         plan.CompareQuorumQueues(ofSource, ofTarget);

@@ -4,6 +4,7 @@ using LogCluster.Cli.Output;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Security;
+using LogCluster.Security.Sasl;
 using LogCluster.Security.Settings;
 using LogCluster.Security.Tls;
 
@@ -16,12 +17,15 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     /// <summary>Another schema registry than the cluster's own; null or empty for none.</summary>
     public string? RegistryUrl { get; private init; }
 
+    private SaslLogin? Login { get; init; }
+
     /// <summary>The file of a context counts only with its addresses, so that its password goes to no other cluster.</summary>
-    public static ClusterTarget Of(ParseResult parsed, CommonOptions common)
+    public static ClusterTarget Of(ParseResult parsed, CommonOptions common, bool mayPrompt = true)
     {
         var context = parsed.GetValue(common.Context);
         var target = Bootstrap.Resolve(parsed.GetValue(common.Bootstrap), context) with
         {
+            Login = common.Login.Read(parsed, mayPrompt),
             RegistryUrl = parsed.GetValue(common.Registry) ?? Environment.GetEnvironmentVariable(HttpRegistry.Variable),
         };
         var variable =
@@ -32,7 +36,7 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
     }
 
     public ClientSecurity ReadSecurity() =>
-        ClientFile is null ? ClientSecurity.None : Read(settings => ClientSecurity.Of(settings, TimeProvider.System));
+        ClientFile is null ? new(Tls: null, Login) : Read(settings => ClientSecurity.Of(settings, TimeProvider.System, Login));
 
     /// <summary>A client for HTTPS to one node, with the same certificates and password. The caller disposes it.</summary>
     public HttpClient OpenHttps(string host)

@@ -39,6 +39,8 @@ internal sealed class CommonOptions
             Recursive = true,
         };
 
+    public LoginOptions Login { get; } = new();
+
     public Option<string?> Registry { get; } =
         new("--schema-registry")
         {
@@ -87,6 +89,7 @@ internal sealed class CommonOptions
         root.Options.Add(Bootstrap);
         root.Options.Add(Context);
         root.Options.Add(ClientFile);
+        Login.AddTo(root);
         root.Options.Add(Registry);
         root.Options.Add(Timeout);
         root.Options.Add(Output);

@@ -104,6 +104,7 @@ internal static class ExecuteOption
                         or PlanWarning.FinishedRecordsForgotten
                         or PlanWarning.OriginsFromHeaders
                         or PlanWarning.TopicOfQueue
+                        or PlanWarning.RouteLosesOwner
             )
         );
         if (!context.Get(execute))

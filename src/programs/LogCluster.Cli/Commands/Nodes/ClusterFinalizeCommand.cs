@@ -1,8 +1,10 @@
 using LogCluster.Admin;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 
 namespace LogCluster.Cli.Commands.Nodes;
 
@@ -35,6 +37,12 @@ internal static class ClusterFinalizeCommand
                     rows.Write(feature, (int)level, (int)possible);
             }
 
+            if (raises.Exists(raise => raise.Feature == SupportedFeatures.Own.Name && raise.Possible >= (short)ReleaseLevel.V011))
+            {
+                await context.Output.FlushAsync(context.Cancellation);
+                foreach (var (user, change) in await new ManagementClient(context.Cluster).PreviewUpgradeAsync())
+                    CommandContext.Errors.WriteLine(SafeText.Escape($"After finalizing, user {user} {change}."));
+            }
             if (raises.Count == 0)
                 CommandContext.Errors.WriteLine("Every feature has the highest level that all nodes support.");
             else if (context.Get(execute))

@@ -93,11 +93,12 @@ internal static class QueueChanges
     {
         var offset = Parameter.WithValue<long?>("--offset", "N", "The message to end. Default: the one that has failed most often.");
         var partition = Parameter.WithValue<int?>("--partition", "N", "Its partition. Default: the one with the worst verdict.", "-p");
-        var keeper = Parameter.WithValue<string?>("--dead-letter", "QUEUE|TOPIC", "Copies the message there first, for a later redrive.");
+        var keeper = Parameter.WithValue<string?>("--dead-letter", "QUEUE|TOPIC", "Parks the message there instead, for a later redrive.");
+        var discard = new Option<bool>("--discard") { Description = "Discards the message even if the queue has a dead-letter target." };
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "skip",
-            "Ends one message, such as a poison message. Running consumers pause for a moment.",
+            "Removes one message, such as a poison message. It goes to the queue's dead-letter target, if there is one.",
             "logctl queues skip jobs",
             "logctl queues skip jobs --dead-letter parked --execute"
         )
@@ -105,6 +106,7 @@ internal static class QueueChanges
             offset,
             partition,
             keeper,
+            discard,
             execute,
         };
         return command.WithQueueChange(common, async (context, queue) =>
@@ -112,13 +114,25 @@ internal static class QueueChanges
             if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Verdict.Partitions.Count > 1)
                 throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset needs --partition.");
             var kept = context.Get(keeper);
+            if (kept is not null && context.Get(discard))
+                throw new WrongCommandLineException("Use --dead-letter or --discard, not both.");
             var topic = kept is null ? null : await context.Queues.TargetInAsync(queue.Vhost, kept);
-            var skip = new HeldSkip(context.Admin, queue.RequireGroup(), queue.RequireOpenPartition(context.Get(partition)), topic);
+            var skip = new MessageSkip(
+                context.Admin,
+                queue.RequireGroup(),
+                queue.RequireOpenPartition(context.Get(partition)),
+                topic,
+                context.Get(discard)
+            );
             var plan = await skip.PlanAsync(context.Get(offset), context.Cancellation);
             if (context.Get(execute))
-                await skip.ApplyAsync(plan);
-            var record = await context.Admin.Schemas.DecodeAsync(plan.Skip.Record);
-            var action = ExecuteOption.Action(context, execute, kept is null ? "skip" : $"skip into {kept}");
+                await plan.ApplyAsync();
+            var record = await context.Admin.Schemas.DecodeAsync(plan.Record);
+            var action = ExecuteOption.Action(
+                context,
+                execute,
+                plan.Targets is [] ? "skip" : $"skip into {kept ?? string.Join(", ", plan.Targets)}"
+            );
             using (var rows = context.Rows("queue", "record", "value", "action"))
                 rows.Write(queue.Name, record.Address, Excerpt.Of(RecordPrinter.Text(record.ReadableValue) ?? ""), action);
             ExecuteOption.Remind(context, execute, plan.Warnings);

@@ -1,3 +1,4 @@
+using LogCluster.Cli.Commands.Common;
 using LogCluster.Security.Sasl;
 using LogCluster.Security.Tls;
 

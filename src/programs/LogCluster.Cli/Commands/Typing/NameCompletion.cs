@@ -57,7 +57,7 @@ internal sealed class NameCompletion(CommonOptions common)
     {
         try
         {
-            using var admin = CommandContext.Connect(ClusterTarget.Of(context.ParseResult, common), DefaultTimeout);
+            using var admin = CommandContext.Connect(ClusterTarget.Of(context.ParseResult, common, mayPrompt: false), DefaultTimeout);
             return
             [
                 .. find(admin)

@@ -1,10 +1,9 @@
 using System.CommandLine;
 using System.Security.Cryptography;
 using System.Text;
-using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 
-namespace LogCluster.Cli.Commands.Security;
+namespace LogCluster.Cli.Commands.Common;
 
 /// <summary>
 /// Gets a new password from a file, the keyboard or chance. It is never an argument, which other users of a machine can see.
@@ -44,7 +43,7 @@ internal sealed class NewPassword
         return first.Length > 0 && first == second ? first : throw new LogctlException("The passwords are empty or differ.");
     }
 
-    private static string ReadHidden(string prompt)
+    public static string ReadHidden(string prompt)
     {
         CommandContext.Errors.Write(prompt);
         var typed = new StringBuilder();

@@ -1,0 +1,187 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Connections;
+using LogCluster.Core.Security;
+using LogCluster.Rules.Patterns;
+using Values = System.Collections.Generic.Dictionary<string, string>;
+
+namespace LogCluster.Admin.Operations;
+
+/// <summary>
+/// Lists, sets and deletes the resources of one <see cref="AmqpKind"/>, as text values by field name. Throws <see cref="AdminException"/>.
+/// </summary>
+public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
+{
+    private const string BindingKey = "properties_key";
+    private const string NoLimit = "-1";
+
+    private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
+    private readonly ManagementClient _api = new(cluster);
+
+    /// <summary>Lists what the caller may see, without the implicit bindings of the default exchange.</summary>
+    public async Task<List<Values>> ListAsync()
+    {
+        var path = kind == AmqpKind.Exchanges ? "declared-exchanges" : kind.Id;
+        // Before the first client has connected, only the list of virtual hosts is served. It initializes the rest.
+        var rows = await _api.GetAsync(path)
+            ?? (await _api.HasAsync("vhosts") ? await _api.GetAsync(path) : null)
+            ?? throw new AdminException("This cluster does not serve AMQP. To enable it, set amqp.listeners.");
+        return [.. rows.AsArray().Where(row => (string?)row!["source"] != "").Select(row => ValuesOf(row!))];
+    }
+
+    /// <summary>
+    /// Completes the given values with the current ones, or with defaults for a new resource. It validates patterns here, because the
+    /// cluster revokes a permission whose replacement it rejects.
+    /// </summary>
+    public async Task<AmqpChange> PlanSetAsync(Values given)
+    {
+        var before = await FindAsync(given);
+        var after = kind.Fields.ToDictionary(
+            field => field.Name,
+            field => Normalized(field, given.GetValueOrDefault(field.Name) ?? before?[field.Name]),
+            StringComparer.Ordinal
+        );
+        if (kind == AmqpKind.Exchanges && before is not null && after.Except(before).Any())
+            throw new AdminException(
+                $"Exchange {after["name"]} exists with other properties, which AMQP cannot change. Use a policy, or delete it first."
+            );
+        return new(before, after);
+    }
+
+    public Task SetAsync(AmqpChange change)
+    {
+        var (body, limits) = (new JsonObject(), new JsonObject());
+        foreach (var field in kind.Fields)
+        {
+            var text = change.After[field.Name];
+            if (field.Type == AmqpFieldType.Table)
+                body[field.Name] = TableOf(field, text);
+            else if (field.Type == AmqpFieldType.Limit && text != (change.Before?[field.Name] ?? ""))
+                limits[field.Name] = text.Length > 0 ? text : NoLimit;
+            else if (field.Type != AmqpFieldType.Password || text.Length > 0)
+                body[field.Name] = text;
+        }
+        body["limits"] = limits;
+        // The exchange of a topic permission is named only in the body.
+        return kind == AmqpKind.Bindings
+            ? _api.ChangeAsync("POST", PathOf(change.After), body)
+            : _api.ChangeAsync("PUT", [.. PathOf(change.After).Take(3)], body);
+    }
+
+    /// <summary>Finds the resource with these key values, and says what its deletion takes with it.</summary>
+    public async Task<(Values Resource, List<PlanWarning> Warnings)> PlanDeletionAsync(Values keys)
+    {
+        var found = await FindAsync(keys) ?? throw new AdminException($"There is no such {kind.Singular}, or you may not see it.");
+        if (kind == AmqpKind.VirtualHosts)
+            return (
+                found,
+                [
+                    .. (await _api.QueuesAsync(found["name"])).Select(queue => new PlanWarning.QueueDeleted(
+                        queue.Name,
+                        queue.Figures.Ready + queue.Figures.Unacknowledged,
+                        queue.Figures.Consumers ?? 0
+                    )),
+                ]
+            );
+        var routes = kind == AmqpKind.Users ? await _api.RoutesOfAsync(found["name"]) : [];
+        var bindings =
+            kind == AmqpKind.Exchanges
+                ? (await _api.BindingsAsync(found[AmqpKind.HostField])).FindAll(binding => binding.Source == found["name"])
+                : [];
+        return (
+            found,
+            [
+                .. routes.Select(route => new PlanWarning.RouteLosesOwner(route)),
+                .. bindings.Select(binding => new PlanWarning.BindingDeleted(binding.Source, binding.Target)).Distinct(),
+            ]
+        );
+    }
+
+    /// <param name="resource">As <see cref="PlanDeletionAsync"/> returned it.</param>
+    public Task DeleteAsync(Values resource) =>
+        _api.ChangeAsync("DELETE", kind == AmqpKind.Bindings ? [.. PathOf(resource), resource[BindingKey]] : PathOf(resource));
+
+    private static string Normalized(AmqpField field, string? given) =>
+        (given ?? field.Default) switch
+        {
+            null => throw Invalid(field, "A value is required."),
+            "" when field is { IsKey: true, Default: not "" } => throw Invalid(field, "A value is required."),
+            var text when field.Type == AmqpFieldType.Pattern && !BoundedRegex.TryParse(text, out _, out var error) => throw Invalid(
+                field,
+                $"{error} To match every name, use .*"
+            ),
+            var text => field.Type == AmqpFieldType.Table ? TextOf(TableOf(field, text)) : text,
+        };
+
+    private static JsonObject TableOf(AmqpField field, string text)
+    {
+        try
+        {
+            return text.TrimStart().StartsWith('{')
+                ? JsonNode.Parse(text, documentOptions: new() { AllowDuplicateProperties = false })!.AsObject()
+                : ManagementClient.TableOf(
+                    text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(PairOf),
+                    isTyped: true
+                );
+        }
+        catch (JsonException e)
+        {
+            throw Invalid(field, e.Message);
+        }
+
+        KeyValuePair<string, string> PairOf(string pair) =>
+            pair.Split('=', 2, StringSplitOptions.TrimEntries) is [var name, var value]
+                ? new(name, value)
+                : throw Invalid(field, $"Write {pair} as NAME=VALUE.");
+    }
+
+    private static string TextOf(JsonNode? value) =>
+        value switch
+        {
+            JsonArray items => string.Join(',', items),
+            JsonObject { Count: 0 } => "",
+            JsonObject table => new JsonObject(
+                table
+                    .OrderBy(pair => pair.Key, StringComparer.Ordinal)
+                    .Select(pair => KeyValuePair.Create(pair.Key, pair.Value?.DeepClone()))
+            ).ToJsonString(Readable),
+            _ => $"{value}",
+        };
+
+    private static AdminException Invalid(AmqpField field, string reason) => new($"{field.Label}: {reason}", AdminFault.InvalidInput);
+
+    private async Task<Values?> FindAsync(Values given)
+    {
+        var keys = kind
+            .Fields.Where(field => field.IsKey)
+            .Select(field => (field.Name, Value: Normalized(field, given.GetValueOrDefault(field.Name))))
+            .ToList();
+        return (await ListAsync()).Find(row => keys.TrueForAll(key => row[key.Name] == key.Value));
+    }
+
+    private Values ValuesOf(JsonNode row)
+    {
+        var values = kind.Fields.ToDictionary(
+            field => field.Name,
+            field =>
+                field.Type != AmqpFieldType.Limit ? TextOf(row[field.Name])
+                : TextOf(row["limits"]?[field.Name]) is not NoLimit and var limit ? limit
+                : "",
+            StringComparer.Ordinal
+        );
+        if (kind == AmqpKind.Bindings)
+            values[BindingKey] = $"{row[BindingKey]}";
+        return values;
+    }
+
+    private string[] PathOf(Values values) =>
+        kind == AmqpKind.Bindings
+            ? [kind.Id, values[AmqpKind.HostField], "e", values["source"], values["destination_type"][..1], values["destination"]]
+            : [kind.Id, .. kind.Fields.Where(field => field.IsKey).Select(field => values[field.Name])];
+}
+
+/// <param name="Before">Null for a new resource.</param>
+public sealed record AmqpChange(Values? Before, Values After);
