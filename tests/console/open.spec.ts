@@ -239,7 +239,7 @@ test("an AMQP queue is helped past its poison message, which comes back after th
   await inspect(page, "poison-queue");
   await button(page, "Skip the message").click();
   await page.getByLabel("Keep it as a dead letter").selectOption("In parked");
-  await expect(dialog(page)).toContainText(/poison.*The consumers pause/);
+  await expect(dialog(page)).toContainText(/poison.*The message goes to parked/);
   await inspect(page, "poison-skip");
   await confirm(page, "Skip", "invoices");
   await expect.poll(() => handled).toEqual(["first", "last"]);

@@ -31,6 +31,7 @@ internal static class ConsoleApi
         SchemaApi.Map(api);
         TransactionApi.Map(api);
         AccessApi.Map(api);
+        AmqpApi.Map(api);
     }
 }
 
@@ -49,6 +50,9 @@ internal enum Exemption
     GenerationMode = JsonSourceGenerationMode.Metadata
 )]
 [JsonSerializable(typeof(Acl))]
+[JsonSerializable(typeof(AmqpEdit))]
+[JsonSerializable(typeof(View<AmqpKind[]>))]
+[JsonSerializable(typeof(View<Dictionary<string, string>[]>))]
 [JsonSerializable(typeof(ChangeRow[]))]
 [JsonSerializable(typeof(ConfigEdit))]
 [JsonSerializable(typeof(Credentials))]

@@ -125,12 +125,13 @@ internal static class GroupApi
         int partition,
         long? offset,
         string? deadLetters,
-        CancellationToken aborted
+        CancellationToken aborted,
+        bool discard = false
     ) =>
         session.CallAsync(async admin =>
         {
-            var plan = await new HeldSkip(admin, name, new(topic, partition), deadLetters).PlanAsync(offset, aborted);
-            return Preview.Of(plan.Warnings, plan.Skip.Offsets.Moves) with { Record = RecordApi.ListedRowOf(plan.Skip.Record) };
+            var plan = await new MessageSkip(admin, name, new(topic, partition), deadLetters, discard).PlanAsync(offset, aborted);
+            return Preview.Of(plan.Warnings, plan.Moves) with { Record = RecordApi.ListedRowOf(plan.Record) };
         });
 
     private static Task<Outcome> SkipAsync(
@@ -140,14 +141,15 @@ internal static class GroupApi
         int partition,
         long offset,
         string? deadLetters,
-        CancellationToken aborted
+        CancellationToken aborted,
+        bool discard = false
     ) =>
         session.ChangeAsync(async admin =>
         {
-            var skip = new HeldSkip(admin, name, new(topic, partition), deadLetters);
+            var skip = new MessageSkip(admin, name, new(topic, partition), deadLetters, discard);
             var plan = await skip.PlanAsync(offset, aborted);
-            await skip.ApplyAsync(plan);
-            var staysHeld = plan.Hold is null && await admin.Notes.FetchAsync(name) is { IsHeld: true };
+            await plan.ApplyAsync();
+            var staysHeld = await admin.Notes.FetchAsync(name) is { IsHeld: true };
             var queue = await FindQueueAsync(admin, name);
             return $"Skipped offset {offset} of {queue ?? $"{topic}-{partition}"}."
                 + (staysHeld ? $" {queue ?? name} stays held until you release it." : "");

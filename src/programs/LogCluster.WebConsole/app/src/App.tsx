@@ -1,6 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import {
   ArrowLeftRightIcon,
+  BoxesIcon,
   BracesIcon,
   GaugeIcon,
   InboxIcon,
@@ -30,6 +31,7 @@ import { Subject, Subjects } from "./pages/Subjects";
 import { Topic } from "./pages/Topic";
 import { Topics } from "./pages/Topics";
 import { Transactions } from "./pages/Transactions";
+import { VirtualHosts, useAmqpKinds } from "./pages/VirtualHosts";
 import { Toast } from "./parts/dialogs";
 import { Badge, Failure, Page } from "./parts/layout";
 import { Toggles } from "./parts/inputs";
@@ -41,6 +43,7 @@ const sections = [
   ["/queues", "Queues", InboxIcon],
   ["/dead-letters", "Dead letters", MailWarningIcon],
   ["/exchanges", "Exchanges", SplitIcon],
+  ["/vhosts", "Virtual hosts", BoxesIcon],
   ["/schemas", "Schemas", BracesIcon],
   ["/transactions", "Transactions", ArrowLeftRightIcon],
   ["/access", "Access", KeyRoundIcon],
@@ -55,6 +58,7 @@ export function App() {
 function Shell({ session }: { session: Schemas["LoginState"] }) {
   const [path] = useLocation();
   const group = useParameter("name");
+  const hasAmqp = !!useAmqpKinds().data?.data?.length;
   const main = useRef<HTMLElement>(null);
   const [zone, setZone] = useState<string>(readZone);
   const section = ["/group", "/queue", "/schema"].includes(path)
@@ -80,12 +84,14 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           </div>
         </div>
         <nav aria-label="Sections">
-          {sections.map(([href, name, Sign]) => (
-            <Link key={href} href={href} aria-current={href === section && "page"}>
-              <Sign size={17} />
-              {name}
-            </Link>
-          ))}
+          {sections
+            .filter(([href]) => href !== "/vhosts" || hasAmqp)
+            .map(([href, name, Sign]) => (
+              <Link key={href} href={href} aria-current={href === section && "page"}>
+                <Sign size={17} />
+                {name}
+              </Link>
+            ))}
         </nav>
         <div className="account">
           <Toggles
@@ -122,6 +128,7 @@ function Shell({ session }: { session: Schemas["LoginState"] }) {
           <Route path="/dead-letters" component={DeadLetters} />
           <Route path="/exchanges" component={Exchanges} />
           <Route path="/exchanges/:name">{({ name }) => <Exchange name={name} />}</Route>
+          <Route path="/vhosts" component={VirtualHosts} />
           <Route path="/schemas" component={Subjects} />
           <Route path="/schema">
             <Subject name={group} />

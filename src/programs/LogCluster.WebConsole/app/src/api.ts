@@ -20,13 +20,19 @@ export const slowRefreshMs = 20_000;
 /** The server enforces it. The pages only leave out the buttons. */
 export const isReadOnly = () => queries.getQueryData<Schemas["LoginState"]>(["session"])?.isReadOnly;
 
+/** The user lacks a permission. */
+export class Denial extends Error {}
+
 /** Returns the body of a reply, or throws the server's sentence. */
 export async function bodyOf<T>(reply: Reply<T>): Promise<T> {
   const { data, error, response } = await reply.catch(() => {
     throw new Error("The console does not respond. If its node is down, open the console of another one.");
   });
   if (response.status === 401) void queries.invalidateQueries({ queryKey: ["session"] });
-  if (!response.ok) throw new Error((error as Schemas["Outcome"] | undefined)?.text ?? `The console responded with ${response.status}.`);
+  if (!response.ok)
+    throw new (response.status === 403 ? Denial : Error)(
+      (error as Schemas["Outcome"] | undefined)?.text ?? `The console responded with ${response.status}.`,
+    );
   return data as T;
 }
 

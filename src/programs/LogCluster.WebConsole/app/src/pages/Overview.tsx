@@ -214,15 +214,13 @@ function Checks({ checks }: { checks: Schemas["CheckRow"][] }) {
     <Card title="Checks">
       <Table
         label="Checks"
-        rows={checks}
+        rows={checks.filter((check) => !check.isDenied)}
         columns={[
           ["Area", (check) => <span className="area">{check.area}</span>],
           [
             "State",
             (check) =>
-              check.isDenied ? (
-                <Badge>Not allowed</Badge>
-              ) : !check.isHealthy ? (
+              !check.isHealthy ? (
                 <Badge tone="bad">Problem</Badge>
               ) : check.warnings.length > 0 ? (
                 <Badge tone="warn">Warning</Badge>

@@ -131,8 +131,10 @@ export function SkipMessage({ group, topic, partition, offset }: { group: string
   const queue = ofGroup(group);
   const topics = useOnce(["dead letters"], (signal) => api.GET("/api/dead-letters", { signal })).data?.data ?? [];
   const near = all.filter((one) => one.vhost === queue?.vhost && one.topic === one.group).map((one) => one.topic);
+  // No topic name contains a space.
+  const discard = kept === " ";
   const keepers = [...new Set([...topics, ...near])].filter((one) => one !== topic);
-  const query = { name: group, topic, partition, deadLetters: kept || undefined };
+  const query = { name: group, topic, partition, deadLetters: (!discard && kept) || undefined, discard };
   return (
     <Planned
       verb="Skip"
@@ -151,7 +153,11 @@ export function SkipMessage({ group, topic, partition, offset }: { group: string
     >
       <Select
         label="Keep it as a dead letter"
-        options={{ "": "No", ...Object.fromEntries(keepers.map((one) => [one, `In ${titleOf(one)}`])) }}
+        options={{
+          "": "In the queue's dead-letter target, if it has one",
+          " ": "No",
+          ...Object.fromEntries(keepers.map((one) => [one, `In ${titleOf(one)}`])),
+        }}
         value={kept}
         onChange={(event) => setKept(event.target.value)}
       />

@@ -2,6 +2,7 @@ import { type UseQueryResult } from "@tanstack/react-query";
 import { CircleAlertIcon, CircleCheckIcon, InfoIcon, TriangleAlertIcon } from "lucide-react";
 import { type ReactNode, useEffect, useState } from "react";
 import { Link } from "wouter";
+import { Denial } from "../api";
 import { visible } from "../bytes";
 import { asTime } from "../format";
 
@@ -118,7 +119,7 @@ export function Loaded<T>({ query, children }: { query: UseQueryResult<T>; child
   );
 }
 
-/** The same for a view, which says what it lacks while nodes are down. */
+/** The same for a view, which says what it lacks while nodes are down. A card whose view the user may not see is hidden. */
 export function Live<T>({
   query,
   children,
@@ -126,6 +127,11 @@ export function Live<T>({
   query: UseQueryResult<{ data: T | null; missing: string | null }>;
   children: (data: T) => ReactNode;
 }) {
+  // A query without data forgets its error during each refresh.
+  const [wasDenied, setDenied] = useState(false);
+  const isDenied = query.error instanceof Denial || (wasDenied && query.isPending);
+  if (isDenied !== wasDenied) setDenied(isDenied);
+  if (isDenied) return <p className="empty denied">You do not have permission to see this.</p>;
   return (
     <Loaded query={query}>
       {(view) => (
