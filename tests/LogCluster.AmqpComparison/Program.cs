@@ -4,6 +4,7 @@ using LogCluster.AmqpComparison.Management;
 using LogCluster.AmqpComparison.Sequences;
 
 const int SequencesAtOnce = 8;
+const int AccessSequencesMax = 10;
 
 string[] names = ["--nodes", "--first", "--seeds", "--traces", "--rabbit", "--ports"];
 if (args.Length % 2 != 0 || args.Chunk(2).Any(pair => !names.Contains(pair[0])))
@@ -46,6 +47,11 @@ if (rabbit is not null && nodes is not null)
 {
     await using var guarded = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=guest");
     apiAgrees &= await ApiComparison.RunUsersAsync(new(rabbit.Port, apiPort), new(guarded.AmqpPorts[0], guarded.ApiPorts[0]));
+    apiAgrees &= await ApiComparison.RunRandomAccessAsync(
+        new(rabbit.Port, apiPort),
+        new(guarded.AmqpPorts[0], guarded.ApiPorts[0]),
+        seeds.Take(AccessSequencesMax)
+    );
 }
 
 return failed.Count == 0 && apiAgrees ? 0 : 1;

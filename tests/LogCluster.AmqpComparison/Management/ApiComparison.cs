@@ -17,6 +17,7 @@ internal static class ApiComparison
         "ConnectionName",
         "ConnectionDetails",
         "IdleSince",
+        "ClusterState",
         // The statistics that docs/amqp-management.md names as missing.
         "Memory",
         "MessageBytes",
@@ -53,6 +54,14 @@ internal static class ApiComparison
     /// <summary>The same for the <see cref="UserSteps"/>, which need a node with logins.</summary>
     public static Task<bool> RunUsersAsync(ApiPorts rabbit, ApiPorts ours) =>
         CompareAsync("users and permissions", new UserSteps(rabbit).All, new UserSteps(ours).All);
+
+    /// <summary>The same for <see cref="RandomAccessSteps"/>.</summary>
+    public static Task<bool> RunRandomAccessAsync(ApiPorts rabbit, ApiPorts ours, IEnumerable<int> seeds)
+    {
+        return CompareAsync("random users and permissions", StepsFor(rabbit), StepsFor(ours));
+
+        List<ApiStep> StepsFor(ApiPorts ports) => [.. seeds.SelectMany(seed => new RandomAccessSteps(new(ports), seed).Generate())];
+    }
 
     private static async Task<bool> CompareAsync(string subject, List<ApiStep> model, List<ApiStep> node)
     {

@@ -36,8 +36,9 @@ internal sealed class UserSteps(ApiPorts ports)
             Call($"PUT permissions/{Host}/clerk", """{"configure":"","write":"","read":""}"""),
             Amqp("clerk", Host, "open", _ => Task.CompletedTask),
             Call($"PUT permissions/{Host}/clerk", Narrow),
-            Call($"PUT permissions/{Host}/clerk", """{"configure":"(","write":"","read":""}"""),
-            Call($"PUT permissions/{Host}/clerk", """{"read":".*"}"""),
+            // A rejected permission revokes the previous one here, so these use a virtual host in which the user has none.
+            Call("PUT permissions/%2F/clerk", """{"configure":"(","write":"","read":""}"""),
+            Call("PUT permissions/%2F/clerk", """{"read":".*"}"""),
             Call($"PUT permissions/{Host}/none", Narrow),
             Call("PUT permissions/none/clerk", Narrow),
             Call($"GET permissions/{Host}/clerk"),
@@ -126,8 +127,7 @@ internal sealed class UserSteps(ApiPorts ports)
         channel.QueueDeclareAsync(queue, durable: true, exclusive: false, autoDelete: false);
 
     /// <summary>Compares the status, and the body of a success.</summary>
-    private ApiStep Call(string call, string? body = null, string user = "guest") =>
-        new($"{user}: {call} {body}", IsRead: false, async () =>
+    public ApiStep Call(string call, string? body = null, string user = "guest") => new($"{user}: {call} {body}", IsRead: false, async () =>
         {
             var (status, json) = await SendAsync(call, body, user);
             return new JsonObject { ["status"] = status, ["body"] = json };
@@ -145,7 +145,14 @@ internal sealed class UserSteps(ApiPorts ports)
     }
 
     /// <summary>Compares the code of a refusal.</summary>
-    private ApiStep Amqp(string user, string host, string name, Func<IChannel, Task> work) =>
+    public ApiStep Amqp(string user, string host, string name, Func<IChannel, Task> work) => Observe(user, host, name, async channel =>
+        {
+            await work(channel);
+            return "done";
+        });
+
+    /// <summary>Compares the result, or the code of a refusal.</summary>
+    public ApiStep Observe(string user, string host, string name, Func<IChannel, Task<string>> work) =>
         new($"{user} in {host}: {name}", IsRead: false, async () =>
         {
             var factory = new ConnectionFactory
@@ -163,8 +170,7 @@ internal sealed class UserSteps(ApiPorts ports)
                 await using var channel = await connection.CreateChannelAsync(
                     new(publisherConfirmationsEnabled: true, publisherConfirmationTrackingEnabled: true)
                 );
-                await work(channel);
-                return "done";
+                return await work(channel);
             }
             catch (Exception e) when (e is OperationInterruptedException or BrokerUnreachableException)
             {

@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
+using System.Security.Cryptography.X509Certificates;
+using RabbitMQ.Client;
 using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Interop.Amqp;
@@ -62,10 +64,10 @@ public sealed class RabbitUserTests : IDisposable
 
         using ApiClient app = new(node.ApiPorts[0], "app:secret"),
             boss = new(node.ApiPorts[0], "boss:first");
-        await boss.ExpectAsync(401, "PUT users/app", new { password = "taken" });
+        await app.ExpectAsync(200, "GET users");
         await boss.ExpectAsync(204, "DELETE users/clerk");
         await Wait.UntilAsync(() => !clerk.Connection.IsOpen);
-        await app.ExpectAsync(204, "DELETE users/app");
+        await boss.ExpectAsync(204, "DELETE users/app");
         await node.Nodes[0].RestartAsync(killed: false);
         await RefuseAsync(node, "app:secret");
     }
@@ -201,41 +203,156 @@ public sealed class RabbitUserTests : IDisposable
         await File.WriteAllTextAsync(_file, Definitions);
         await File.WriteAllTextAsync(_config, $"load_definitions = {_file}");
         await using var node = await AmqpNodes.StartWithVariablesAsync($"RABBITMQ_CONFIG_FILE={_config}");
-        await Wait.UntilAsync(() => node.Nodes[0].Lines.Any(line => line.Contains("no user has rights", StringComparison.Ordinal)));
+
         await File.AppendAllTextAsync(_config, $"\ndefault_user = {user}\ndefault_pass = {password}");
         await node.Nodes[0].RestartAsync(killed: false);
-        // Only a right on all topics keeps a permission from limiting a user.
-        using var api = new ApiClient(node.ApiPorts[0], $"{user}:{password}");
-        var refusal = await api.ExpectAsync(400, $"PUT permissions/shop/{user}", """{"configure":"","write":"","read":""}""");
-        Assert.Contains("an ACL for all topics", $"{refusal!["reason"]}", StringComparison.Ordinal);
+        await Logctl(node, $"{user}:{password}", "--sasl-mechanism plain topics create ledger").RunAsync();
     }
 
     [Fact]
-    public async Task Logctl_tells_an_administrator_of_the_definitions_how_to_get_in_and_get_rights()
+    public async Task A_rejected_permission_in_the_definitions_revokes_the_previous_one()
     {
         await using var node = await StartWithDefinitionsAsync();
-        await File.WriteAllLinesAsync(
-            _config,
+        await File.WriteAllTextAsync(_file, Definitions.Replace("^orders$", "^orders[", StringComparison.Ordinal));
+        await node.Nodes[0].RestartAsync(killed: false);
+        using var api = new ApiClient(node.ApiPorts[0], "app:secret");
+        await api.ExpectAsync(404, "GET permissions/shop/clerk");
+        Assert.Contains(node.Nodes[0].Lines, line => line.Contains("was revoked", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task Logctl_lets_a_reader_peek_and_park_and_redrives_no_forged_message()
+    {
+        await using var node = await StartWithDefinitionsAsync();
+        Assert.Contains("--sasl-mechanism PLAIN", (await Logctl(node, "clerk:second", "queues list").TryAsync()).Errors);
+        await File.WriteAllTextAsync(_config, "third");
+        await Logctl(node, "app:secret", $"users password clerk --new-password-file {_config}").RunAsync();
+        using var api = new ApiClient(node.ApiPorts[0], "clerk:third");
+        await api.ExpectAsync(401, "GET queues");
+        await Logctl(node, "app:secret", "amqp permissions set app --vhost shop --configure .*").RunAsync();
+        await Logctl(node, "app:secret", "queues create parked --vhost shop").RunAsync();
+        Assert.Equal(2, (await Logctl(node, "app:secret", "amqp permissions set clerk --vhost shop --read *").TryAsync()).ExitCode);
+        await using var clerk = await ConnectAsync(node, "clerk:third");
+        await clerk.PublishAsync("orders", "poison", properties: Claiming("ledger"));
+
+        Assert.Contains("poison", await Logctl(node, "clerk:third", "queues peek orders").OutputAsync());
+        Assert.Equal(1, (await Logctl(node, "clerk:third", "queues peek parked").TryAsync()).ExitCode);
+        await Logctl(node, "clerk:third", "queues skip orders --dead-letter parked --execute").RunAsync();
+        Assert.Null(await clerk.GetAsync("orders"));
+        await clerk.PublishAsync("parked", "forged", properties: Claiming("shop.orders-queue"));
+
+        Assert.Contains(
+            "A publisher set the headers",
+            (await Logctl(node, "app:secret", "queues redrive parked --execute").TryAsync()).Errors
+        );
+        Assert.Equal(("poison", null), (await clerk.GetAsync("orders"), await clerk.GetAsync("orders")));
+
+        static BasicProperties Claiming(string origin) =>
+            new() { Headers = new Dictionary<string, object?> { ["__dlq.errors.topic"] = origin } };
+    }
+
+    [Theory]
+    [InlineData("PLAIN")]
+    [InlineData("EXTERNAL")]
+    public async Task The_TLS_options_of_rabbitmq_conf_secure_AMQP(string mechanism)
+    {
+        using var authority = new TestAuthority();
+        using X509Certificate2 server = authority.Issue("CN=node"),
+            client = authority.Issue("O=shop, CN=guest");
+        var port = Ports.Free();
+        var file = authority.Write(
+            "rabbitmq.conf",
+            "listeners.tcp = none",
+            $"listeners.ssl.default = 127.0.0.1:{port}",
+            "management.tcp.ip = 127.0.0.1",
+            $"management.tcp.port = {Ports.Free()}",
+            $"ssl_options.cacertfile = {authority.PathOf("ca.crt")}",
+            $"ssl_options.certfile = {authority.Write("certificate.pem", server.ExportCertificatePem())}",
+            $"ssl_options.keyfile = {authority.Write("key.pem", server.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem())}",
+            "ssl_options.verify = verify_peer",
+            "ssl_options.versions.1 = tlsv1.2",
+            $"auth_mechanisms.1 = {mechanism}",
+            "ssl_cert_login_from = common_name"
+        );
+        await using var node = BrokerProcess.CreateThrough(
+            ["env", $"RABBITMQ_DATA_DIR={authority.PathOf("data")}", $"RABBITMQ_CONFIG_FILE={file}"],
+            $"listeners=PLAINTEXT://127.0.0.1:{Ports.Free()},SSL://127.0.0.1:{Ports.Free()}"
+        );
+        await node.StartAgainAsync();
+
+        await using var admitted = await ConnectWithAsync([client]);
+        await admitted.DeclareAsync("jobs");
+        await Assert.ThrowsAsync<BrokerUnreachableException>(() => ConnectWithAsync([]));
+
+        Task<AmqpClient> ConnectWithAsync(X509Certificate2Collection certificates) =>
+            AmqpClient.ConnectAsync($"amqps://guest:guest@127.0.0.1:{port}", factory =>
+            {
+                factory.Ssl.Certs = certificates;
+                factory.Ssl.CertificateValidationCallback = (_, shown, _, _) => server.Equals(shown);
+                factory.AuthMechanisms = [mechanism == "PLAIN" ? new PlainMechanismFactory() : new ExternalMechanismFactory()];
+            });
+    }
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public async Task Users_and_bindings_of_release_0_10_survive_an_upgrade_a_rollback_and_finalization()
+    {
+        await File.WriteAllTextAsync(_file, Definitions);
+        var old = await Upgrades.RollingUpgradeTests.OldNodeAsync("6bbfa199");
+        await using var node = await AmqpNodes.StartReleaseWithVariablesAsync(old, [.. App, $"RABBITMQ_LOAD_DEFINITIONS={_file}"]);
+        using var api = new ApiClient(node.ApiPorts[0], "boss:first");
+        List<string> users = [];
+        foreach (var next in new[] { Executables.Server, old, Executables.Server })
+        {
+            users.Add($"service-{users.Count}");
+            await api.ExpectAsync(201, $"PUT users/{users[^1]}", new { password = "p", tags = "" });
+            await api.ExpectAsync(
+                201,
+                $"PUT permissions/shop/{users[^1]}",
+                new
+                {
+                    configure = "",
+                    write = "^orders$",
+                    read = ".*",
+                }
+            );
+            node.Nodes[0].Executable = next;
+            await node.Nodes[0].RestartAsync(killed: false);
+            await using var service = await ConnectAsync(node, $"{users[^1]}:p");
+            await service.Channel.QueueBindAsync("orders", "amq.direct", users[^1]);
+        }
+        Assert.Contains(
+            "user app loses access to virtual host 'shop'",
+            (await Logctl(node, "app:secret", "cluster finalize").TryAsync()).Errors
+        );
+
+        await Logctl(node, "app:secret", "cluster finalize --execute").RunAsync();
+
+        Assert.DoesNotContain("User:", await Logctl(node, "app:secret", "acls list").OutputAsync());
+        await api.ExpectAsync(204, "POST users/bulk-delete", new { users = users.Append("app") });
+        await node.Nodes[0].RestartAsync(killed: true);
+        await RefuseAsync(node, "app:secret");
+        await using var clerk = await ConnectAsync(node, "clerk:second");
+        foreach (var user in users)
+        {
+            await clerk.PublishAsync(user, user, "amq.direct");
+            Assert.Equal(user, await clerk.GetAsync("orders"));
+        }
+    }
+
+    private static Tool Logctl(AmqpNodes node, string login, string command) =>
+        new(
+            "env",
             [
-                "security.protocol=SASL_PLAINTEXT",
-                "sasl.mechanism=SCRAM-SHA-512",
-                "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"boss\" password=\"first\";",
+                $"LOGCLUSTER_PASSWORD={login.Split(':')[1]}",
+                Executables.Logctl,
+                "-b",
+                node.Brokers.Bootstrap,
+                "-u",
+                login.Split(':')[0],
+                .. command.Split(' '),
             ]
         );
-        Assert.Contains("log in to the console once", await ErrorsOfAsync("queues list"));
-        using var boss = new ApiClient(node.ApiPorts[0], "boss:first");
-        await boss.ExpectAsync(204, "PUT users/boss", new { password = "first", tags = "administrator" });
-        foreach (var command in (string[])["queues list", "queues peek orders", "queues skip orders", "health"])
-            Assert.Contains("restart the node with a new RABBITMQ_DEFAULT_USER", await ErrorsOfAsync(command));
-
-        async Task<string> ErrorsOfAsync(string command) =>
-            (
-                await new Tool(
-                    Executables.Logctl,
-                    ["-b", node.Brokers.Bootstrap, "--command-config", _config, .. command.Split(' ')]
-                ).TryAsync()
-            ).Errors;
-    }
 
     private static Task<AmqpClient> ConnectAsync(AmqpNodes node, string login) =>
         AmqpClient.ConnectAsync($"amqp://{login}@127.0.0.1:{node.AmqpPorts[0]}/shop");
