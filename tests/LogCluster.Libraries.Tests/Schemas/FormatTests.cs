@@ -275,6 +275,9 @@ public sealed class FormatTests
 
     [Theory]
     [InlineData("message A { optional int32 a=1 [(confluent.field_meta)={params:[{key:'connect.type',value:'int16'}]}]; }", "int16")]
+    [InlineData("message A { optional int32 a=1 [(confluent.field_meta).tags=['first','second']]; }", "second")]
+    [InlineData("message A { optional int32 a=1 [(confluent.field_meta)={rules:[{name:'positive'}]}]; }", "positive")]
+    [InlineData("import 'confluent/type/variant.proto'; message A { optional confluent.type.Variant a=1; }", "Variant")]
     [InlineData("message A { extensions 1, 5 to 9 [verification=UNVERIFIED]; }", "5 to 9 [verification = UNVERIFIED]")]
     [InlineData(WithOptions + "option (o)={r:1 b<[type.googleapis.com/O]{r:7}>};", "com/O\", value: \"\\010\\007")]
     [InlineData("option (google.protobuf.FileOptions.deprecated)=true;", "deprecated = true")]
@@ -283,6 +286,15 @@ public sealed class FormatTests
     [InlineData("import 'confluent/types/decimal.proto'; message A { optional confluent.type.Decimal a=1; }", "Decimal")]
     public void Options_and_imports_survive_a_descriptor_and_normalization(string text, string part) =>
         Assert.Contains(part, Parse("PROTOBUF", ((ProtobufSchema)Quoted("PROTOBUF", text)).Serialized).NormalText);
+
+    [Theory]
+    [InlineData("{'type':'fixed','name':'F','size':4}")]
+    [InlineData("{'type':'enum','name':'E','symbols':['A']}")]
+    public void An_Avro_default_that_Java_accepts_is_accepted(string type) =>
+        Assert.Contains(
+            "default",
+            Quoted("AVRO", $"{{'type':'record','name':'R','fields':[{{'name':'x','type':{type},'default':''}}]}}").Text
+        );
 
     [Fact]
     public void A_stored_file_keeps_options_without_a_definition() =>

@@ -13,6 +13,9 @@ namespace LogCluster.SchemaFormats.Avro;
 /// <param name="isDefault">The value is the default of a field, for which the specification allows only one form.</param>
 internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
 {
+    /// <summary>Whether to accept any string for bytes, fixed and enum types, as Java does when it validates a default.</summary>
+    public bool AcceptsAnyString { get; init; }
+
     /// <summary>Encodes a value. Returns null on success, or else the path and the error, in which case the output is invalid.</summary>
     public string? TryWrite(AvroType type, JsonElement value, ArrayBufferWriter<byte> output)
     {
@@ -55,6 +58,8 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
                 return TryWriteRecord(type, value.Members(), output);
             case (AvroKind.Union, _):
                 return TryWriteUnion(type, value, output);
+            case (AvroKind.Bytes or AvroKind.Fixed or AvroKind.Enum, JsonValueKind.String) when AcceptsAnyString:
+                return null;
             default:
                 return Mismatch(type, value);
         }
@@ -106,7 +111,7 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
             var isGiven = members.Remove(field.Name, out var given);
             if ((isGiven ? given : field.Default) is not { } value)
                 return $".{field.Name} is missing, and has no default";
-            if ((isGiven ? this : new(workBudget, isDefault: true)).TryWrite(field.Type, value, output) is { } fault)
+            if ((isGiven || isDefault ? this : new(workBudget, isDefault: true)).TryWrite(field.Type, value, output) is { } fault)
                 return $".{field.Name}{fault}";
         }
 

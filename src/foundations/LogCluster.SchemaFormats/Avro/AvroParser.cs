@@ -34,7 +34,7 @@ internal sealed class AvroParser(WorkBudget workBudget)
             if (
                 isStrict
                 && field.Default is { } value
-                && new AvroEncoder(workBudget, isDefault: true).TryWrite(field.Type, value, new()) is not null
+                && new AvroEncoder(workBudget, isDefault: true) { AcceptsAnyString = true }.TryWrite(field.Type, value, new()) is not null
             )
                 throw new SchemaException($"The default {value.Shown()} of the field {field.Name} is no {field.Type}.");
         }

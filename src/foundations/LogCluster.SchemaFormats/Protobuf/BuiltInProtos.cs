@@ -67,7 +67,8 @@ internal static class BuiltInProtos
         path switch
         {
             MetaPath => "syntax = 'proto3'; package confluent;"
-                + "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }"
+                + "message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }"
+                + "message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }"
                 + Meta("File", "file")
                 + Meta("Message", "message")
                 + Meta("Field", "field")
@@ -75,6 +76,8 @@ internal static class BuiltInProtos
                 + Meta("EnumValue", "enum_value"),
             "confluent/type/decimal.proto" or "confluent/types/decimal.proto" =>
                 "syntax = 'proto3'; package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+            "confluent/type/variant.proto" =>
+                "syntax = 'proto3'; package confluent.type; message Variant { bytes metadata = 1; bytes value = 2; }",
             _ => null,
         };
 

@@ -14,8 +14,12 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
     /// <summary>Whether the only member was written as part of the name, as in <c>a.b = 1</c>.</summary>
     public bool IsPath { get; private init; }
 
+    /// <summary>The values of <c>a = [1, 2]</c>, which Confluent accepts although protoc does not.</summary>
+    private List<ProtoOption>? Items { get; init; }
+
     private string ValueText =>
-        Members is not null ? $"{{ {string.Join(", ", Members.Select(one => $"{one.NameIn('[', ']')}: {one.ValueText}"))} }}"
+        Items is not null ? $"[{string.Join(", ", Items.Select(item => item.ValueText))}]"
+        : Members is not null ? $"{{ {string.Join(", ", Members.Select(one => $"{one.NameIn('[', ']')}: {one.ValueText}"))} }}"
         : Bytes is not null ? $"\"{ProtoTokens.Escape(Bytes)}\""
         : Text;
 
@@ -27,12 +31,18 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         if (tokens.Skip("."))
             return new(name, Members: [Read(tokens, workBudget)]) { IsPath = true };
         tokens.Expect("=");
-        return ReadValue(name, tokens, workBudget);
+        return tokens.Next == "[" ? new(name) { Items = ReadValues(name, tokens, workBudget) } : ReadValue(name, tokens, workBudget);
     }
 
     /// <summary>Writes the option as a field of a message, such as <c>google.protobuf.FieldOptions</c>.</summary>
     public void WriteTo(ArrayBufferWriter<byte> output, ProtoMessage owner, Func<string, ProtoField?> findExtension)
     {
+        if (Items is not null)
+        {
+            Items.ForEach(item => item.WriteTo(output, owner, findExtension));
+            return;
+        }
+
         var field = FindField(owner, findExtension);
         var isPackedInAny = Name.Contains('/', StringComparison.Ordinal) && owner.WellKnownName == "Any";
         if (field is null || (owner.Fields.GetValueOrDefault(field.Number) != field && !isPackedInAny))
@@ -60,6 +70,14 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         bool isInLiteral = false
     )
     {
+        if (Items is not null)
+        {
+            if ($"{owner}" != "confluent.Meta")
+                throw new SchemaException($"The option {Excerpt.Of(Name.TrimStart('('))} cannot be a list. Repeat it for each value.");
+            Items.ForEach(item => item.Validate(owner, findExtension, assigned, path));
+            return;
+        }
+
         var field = FindField(owner, findExtension)!;
         path += $".{field.Number}";
         if (!assigned.Add(path) && !IsPath && !field.IsRepeated)
@@ -108,6 +126,17 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         return $"({name}";
     }
 
+    /// <summary>Reads a list in brackets, or a single value.</summary>
+    private static List<ProtoOption> ReadValues(string name, ProtoTokens tokens, WorkBudget workBudget)
+    {
+        if (!tokens.Skip("["))
+            return [ReadValue(name, tokens, workBudget)];
+        List<ProtoOption> values = [];
+        for (; !tokens.Skip("]"); tokens.Skip(","))
+            values.Add(ReadValue(name, tokens, workBudget));
+        return values;
+    }
+
     private static ProtoOption ReadValue(string name, ProtoTokens tokens, WorkBudget workBudget)
     {
         using var level = workBudget.Descend();
@@ -121,16 +150,7 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         {
             var member = ReadName(tokens, "[", "]");
             tokens.Skip(":");
-            if (tokens.Skip("["))
-            {
-                for (; !tokens.Skip("]"); tokens.Skip(","))
-                    members.Add(ReadValue(member, tokens, workBudget));
-            }
-            else
-            {
-                members.Add(ReadValue(member, tokens, workBudget));
-            }
-
+            members.AddRange(ReadValues(member, tokens, workBudget));
             tokens.Skip(",");
             tokens.Skip(";");
         }

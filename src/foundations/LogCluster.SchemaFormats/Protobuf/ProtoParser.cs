@@ -306,7 +306,10 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
             field.JsonName = option.Text;
         else if (option.Name != "default")
             Options.Add((field.Options ??= new(), _scope, option));
-        else if ((option.Bytes is not null) != (field.Type is ProtoKind.String or ProtoKind.Bytes) || option.Members is not null)
+        else if (
+            (option.Bytes is not null) != (field.Type is ProtoKind.String or ProtoKind.Bytes)
+            || option is { Constant: null, Bytes: null }
+        )
             throw new SchemaException($"The default of the field {field.Name} has the wrong type.");
         else
             field.DefaultValue = field.Type == ProtoKind.Bytes ? ProtoTokens.Escape(option.Bytes!) : option.Text;
