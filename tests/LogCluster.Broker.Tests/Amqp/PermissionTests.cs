@@ -28,14 +28,24 @@ public sealed class PermissionTests : RabbitUserFixture
         {
             var pattern = string.Concat(random.GetItems(parts, random.Next(1, 8)));
             List<Acl> acls = [];
-            if (Record.Exception(() => acls = LegacyPermissions.AclsOf(new(new(CatalogKind.Permission, "u", "v"), pattern, "", ""))) is FormatException)
+            if (
+                Record.Exception(() => acls = LegacyPermissions.AclsOf(new(new(CatalogKind.Permission, "u", "v"), pattern, "", "")))
+                is FormatException
+            )
                 continue;
             takenCount++;
             var regex = new Regex(pattern, RegexOptions.None, Wait.DefaultTimeout);
             foreach (var name in names)
                 Assert.True(
                     regex.IsMatch(name)
-                        == acls.Exists(acl => acl.Operation == AclOperation.Read && (acl.Pattern == PatternType.Prefixed ? $"amqp:v:{name}".StartsWith(acl.Name, StringComparison.Ordinal) : acl.Name == $"amqp:v:{name}")),
+                        == acls.Exists(acl =>
+                            acl.Operation == AclOperation.Read
+                            && (
+                                acl.Pattern == PatternType.Prefixed
+                                    ? $"amqp:v:{name}".StartsWith(acl.Name, StringComparison.Ordinal)
+                                    : acl.Name == $"amqp:v:{name}"
+                            )
+                        ),
                     $"{pattern} on {name}"
                 );
         }

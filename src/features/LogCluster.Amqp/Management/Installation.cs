@@ -101,7 +101,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     }
 
     /// <summary>
-    /// Creates the default user once, so that it stays deleted or demoted. Where nobody else can grant access, a new name creates another
+    /// Creates the default user once, so that it stays deleted or demoted. Where no other user can grant access, a new name creates another
     /// one.
     /// </summary>
     private static async Task InstallAsync(ApiCall call, DefaultUser user, bool hadUsers)

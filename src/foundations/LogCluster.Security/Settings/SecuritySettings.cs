@@ -59,6 +59,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     public string? SslClientAuth => Text("ssl.client.auth");
     public string[] SslEnabledProtocols => List("ssl.enabled.protocols");
     public string? SslEndpointIdentificationAlgorithm => Raw("ssl.endpoint.identification.algorithm");
+    public string? SslKeyLocation => Text("logcluster.ssl.key.location");
     public string? SslKeyPassword => Text("ssl.key.password");
 
     /// <summary>The name of the listener in lower case; null for a client.</summary>

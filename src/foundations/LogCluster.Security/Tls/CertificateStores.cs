@@ -29,14 +29,7 @@ internal sealed partial class CertificateStores
         _trusted = Read(TrustStore, "certificates");
         // cert-manager and many others write the key into a file of its own.
         if (IsPem(_own) && _own.AsSpan().IndexOf("PRIVATE KEY-----"u8) < 0 && settings.Text($"{KeyStore}.location") is { } path)
-            _own =
-            [
-                .. _own!,
-                .. ReadFile(
-                    settings.Text("logcluster.ssl.key.location") ?? Path.ChangeExtension(path, "key"),
-                    $"the private key of {path}"
-                ),
-            ];
+            _own = [.. _own!, .. ReadFile(settings.SslKeyLocation ?? Path.ChangeExtension(path, "key"), $"the private key of {path}")];
     }
 
     public bool HasSameContent(CertificateStores other) =>

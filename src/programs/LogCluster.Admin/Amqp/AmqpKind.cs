@@ -2,7 +2,9 @@ using LogCluster.Core;
 
 namespace LogCluster.Admin.Amqp;
 
-/// <summary>A kind of AMQP resource that logctl and the console administer. Both derive their commands and forms from this table.</summary>
+/// <summary>
+/// A kind of AMQP resource that the CLI and the console administer. Both derive their commands and forms from this table.
+/// </summary>
 /// <param name="Id">The first segment of its management API path, and the name of its command.</param>
 /// <param name="Fields">The key fields come first, in the order of the path.</param>
 public sealed record AmqpKind(string Id, string Singular, string Plural, AmqpField[] Fields)
