@@ -1,5 +1,6 @@
 using Amazon;
 using Amazon.Runtime;
+using Amazon.Runtime.CredentialManagement;
 using Amazon.Runtime.Credentials;
 using Amazon.Runtime.SharedInterfaces;
 using Amazon.RuntimeDependencies;
@@ -19,9 +20,23 @@ internal sealed class CredentialChain(S3Address location) : AWSCredentials
     /// <summary>How long a result is reused. Providers have their own caches, and renew credentials minutes before they expire.</summary>
     private const int ReuseMs = 1_000;
 
+    /// <summary>The minimum time between two reloads of the profile that rejected requests cause.</summary>
+    private const int ReloadPauseMs = 5_000;
+
+    /// <summary>When a hung provider is replaced. The limit doubles each time, because the SDK cannot terminate its process.</summary>
+    private const int LoadTimeoutMsMin = 15_000;
+
+    private const int LoadTimeoutMsMax = 900_000;
+
+    /// <summary>How long a request waits for credentials. Callers wait longer, so the error names the provider.</summary>
+    private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(8);
+
     private readonly Lock _lock = new();
     private Task _refresh = Task.CompletedTask;
     private long _refreshDueMs;
+    private long _reloadDueMs;
+    private int _loadTimeoutMs = LoadTimeoutMsMin;
+    private volatile bool _isSuspect;
     private (AWSCredentials? Resolved, AWSCredentials? Used) _provider;
     private volatile ImmutableCredentials? _current;
 
@@ -41,16 +56,29 @@ internal sealed class CredentialChain(S3Address location) : AWSCredentials
     public override ImmutableCredentials GetCredentials() => _current!;
 
     /// <summary>Loads current credentials. Call it before each request. Throws <see cref="IOException"/>.</summary>
-    public Task RefreshAsync(CancellationToken cancellation)
+    public async Task RefreshAsync(CancellationToken cancellation)
     {
+        Task refresh;
         lock (_lock)
         {
             // Some providers block their thread, so concurrent requests share one task.
             if (_refresh.IsCompleted && Environment.TickCount64 >= _refreshDueMs)
-                _refresh = Task.Run(LoadAsync, CancellationToken.None);
-            return _refresh.WaitAsync(cancellation);
+                _refresh = LoadAsync();
+            refresh = _refresh;
+        }
+
+        try
+        {
+            await refresh.WaitAsync(WaitTimeout, cancellation);
+        }
+        catch (TimeoutException e)
+        {
+            throw new IOException($"the AWS credentials for {location} cannot be loaded: the credential provider does not respond", e);
         }
     }
+
+    /// <summary>Schedules a reload of the profile. The SDK's file watcher misses the symlink swap of a Kubernetes Secret.</summary>
+    public void OnRejected() => _isSuspect = true;
 
     private async Task LoadAsync()
     {
@@ -58,10 +86,17 @@ internal sealed class CredentialChain(S3Address location) : AWSCredentials
         {
             _current = location is { AccessKeyId: { } id, SecretAccessKey: { } secret }
                 ? new(id, secret, location.SessionToken)
-                : await ResolveProvider().GetCredentialsAsync();
+                : await Task.Run(() => ResolveProvider().GetCredentialsAsync()).WaitAsync(TimeSpan.FromMilliseconds(_loadTimeoutMs));
+            _loadTimeoutMs = LoadTimeoutMsMin;
+        }
+        catch (TimeoutException)
+        {
+            (_isSuspect, _loadTimeoutMs) = (true, Math.Min(2 * _loadTimeoutMs, LoadTimeoutMsMax));
+            throw;
         }
         catch (Exception e)
         {
+            _isSuspect = true;
             throw new IOException($"the AWS credentials for {location} cannot be loaded: {Describe(e).ReplaceLineEndings(" ")}", e);
         }
         finally
@@ -75,7 +110,24 @@ internal sealed class CredentialChain(S3Address location) : AWSCredentials
         var resolved = DefaultAWSCredentialsIdentityResolver.GetCredentials();
         if (!ReferenceEquals(resolved, _provider.Resolved))
             _provider = (resolved, WithSignedRoles(resolved));
+        if (_isSuspect && Environment.TickCount64 >= _reloadDueMs)
+        {
+            (_isSuspect, _reloadDueMs) = (false, Environment.TickCount64 + ReloadPauseMs);
+            if (ReadProfile() is { } reloaded)
+                _provider = (resolved, WithSignedRoles(reloaded));
+        }
+
         return _provider.Used!;
+    }
+
+    /// <summary>Creates a provider from the profile files. Returns null without a profile, or if the environment overrides it.</summary>
+    private static AWSCredentials? ReadProfile()
+    {
+        var isOverridden = (Variable("AWS_ACCESS_KEY_ID") ?? Variable("AWS_WEB_IDENTITY_TOKEN_FILE")) is not null;
+        var name = Variable("AWS_PROFILE") ?? "default";
+        return !isOverridden && new CredentialProfileStoreChain().TryGetAWSCredentials(name, out var provider) ? provider : null;
+
+        static string? Variable(string key) => Environment.GetEnvironmentVariable(key) is { Length: > 0 } value ? value : null;
     }
 
     private AWSCredentials WithSignedRoles(AWSCredentials provider) =>

@@ -236,6 +236,9 @@ public sealed class S3Store(S3Address location) : IObjectStore
         }
         catch (AmazonServiceException e) when (e.ErrorCode is { Length: > 0 })
         {
+            if (e.StatusCode == HttpStatusCode.Forbidden || e.ErrorCode is "ExpiredToken" or "InvalidToken")
+                _credentials.Value.OnRejected();
+
             // The text of a refusal may quote the request with its key id, so only the code is passed on.
             throw new IOException($"{location} answers {e.ErrorCode} ({(int)e.StatusCode})", e);
         }

@@ -61,7 +61,7 @@ internal sealed class AwsStub : IDisposable
         var form = HttpUtility.ParseQueryString(body);
         return request.Url!.AbsolutePath.Split('/', StringSplitOptions.RemoveEmptyEntries) switch
         {
-            ["segments", ..] => Store(request.HttpMethod, key, body),
+            ["segments", ..] when key != "REVOKED" => Store(request.HttpMethod, key, body),
             [] when form["Action"] == "AssumeRole" && key != "" && (form["ExternalId"] == "tenant" || key == "INSTANCE") => Assumed(
                 "AssumeRole",
                 $"ROLE-{key}"

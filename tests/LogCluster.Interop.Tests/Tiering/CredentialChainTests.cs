@@ -28,6 +28,8 @@ public sealed class CredentialChainTests : IDisposable
         credential_process = cat ~/process.json
         [profile failing-process]
         credential_process = false
+        [profile hanging-process]
+        credential_process = sh ~/hang-once
         [profile web]
         role_arn = {Role}
         web_identity_token_file = ~/token
@@ -114,6 +116,37 @@ public sealed class CredentialChainTests : IDisposable
         await using var node = await StartAsync(StaticKeys);
         await Wait.UntilAsync(() => !_aws.Keys.IsEmpty, () => string.Join('\n', node.Lines));
     }
+
+    [Fact]
+    public async Task A_credentials_file_is_reloaded_after_a_symlink_swap()
+    {
+        foreach (var key in (string[])["REVOKED", "ROTATED"])
+        {
+            Directory.CreateDirectory($"{_home}/{key}");
+            await File.WriteAllTextAsync($"{_home}/{key}/keys", $"[default]\naws_access_key_id={key}\naws_secret_access_key=s\n");
+        }
+
+        Directory.CreateSymbolicLink($"{_home}/..data", "REVOKED");
+        File.CreateSymbolicLink($"{_home}/keys", "..data/keys");
+        await using var node = await StartAsync("AWS_SHARED_CREDENTIALS_FILE=~/keys");
+        await UntilLoggedAsync(node, "(403)");
+        await new Tool("ln", "-sfn", "ROTATED", $"{_home}/..data").RunAsync();
+        await Wait.UntilAsync(() => !_aws.Keys.IsEmpty, () => string.Join('\n', node.Lines));
+    }
+
+    [Fact]
+    public async Task A_hung_credential_process_is_reported_and_replaced()
+    {
+        const string Script = "mkdir ~/hung 2>/dev/null && while [ -d ~/hung ]; do sleep 1; done; cat ~/process.json";
+        await File.WriteAllTextAsync($"{_home}/hang-once", Script);
+        await using var node = await StartAsync("AWS_PROFILE=hanging-process");
+        await UntilLoggedAsync(node, "the credential provider does not respond");
+        await Wait.UntilAsync(() => !_aws.Keys.IsEmpty, () => string.Join('\n', node.Lines));
+        Directory.Delete($"{_home}/hung");
+    }
+
+    private static Task UntilLoggedAsync(BrokerProcess node, string text) =>
+        Wait.UntilAsync(() => node.Lines.Any(line => line.Contains(text, StringComparison.Ordinal)), () => string.Join('\n', node.Lines));
 
     private string Expand(string text) =>
         text.Replace("~", _home, StringComparison.Ordinal).Replace("{stub}", _aws.Address, StringComparison.Ordinal);
