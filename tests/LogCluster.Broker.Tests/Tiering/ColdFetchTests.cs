@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Support.Requests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -83,19 +84,23 @@ public sealed class ColdFetchTests
         });
     }
 
-    [Fact]
-    public void Timestamp_lookups_count_against_the_fetch_quota_across_connections()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Timestamp_lookups_count_against_the_fetch_quota_across_connections(bool usesGateway)
     {
-        using var cluster = Create(1);
-        cluster.FillAndOffload(1);
+        using var cluster = Create(3, [.. ClusterNodes.WithGateway]);
+        cluster.FillAndOffload(1, 2, 3);
+        int? gateway = usesGateway ? (cluster.Leader() % 3) + 1 : null;
         cluster.Run(1, async connection =>
         {
             var quota = new AlterClientQuotasRequest { Entries = [new() { Ops = [new() { Key = "consumer_byte_rate", Value = 100 }] }] };
             quota.Entries[0].Entity.Add(new() { EntityType = "client-id", EntityName = null });
             await connection.CallAsync(quota, version: 1);
+            await cluster.Delay(TimeSpan.FromSeconds(1));
             var started = cluster.World.Now;
             foreach (var offset in (int[])[0, 4, 8])
-                Assert.Equal((ErrorCode.None, offset), await cluster.ListAsync(Batches.FirstTimestampMs + offset));
+                Assert.Equal((ErrorCode.None, offset), await cluster.ListAsync(Batches.FirstTimestampMs + offset, gateway));
             Assert.InRange((cluster.World.Now - started).TotalSeconds, 10, 60);
         });
     }

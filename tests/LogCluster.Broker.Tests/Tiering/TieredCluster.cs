@@ -5,6 +5,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Simulation.Clusters;
 using LogCluster.Storage;
 using static LogCluster.Broker.Tests.Support.Requests;
 
@@ -169,9 +170,11 @@ internal static class TieredCluster
         return nextOffset;
     }
 
-    public static async Task<(ErrorCode Error, long Offset)> ListAsync(this TestCluster cluster, long timestamp)
+    public static async Task<(ErrorCode Error, long Offset)> ListAsync(this TestCluster cluster, long timestamp, int? gateway = null)
     {
-        using var connection = await cluster.ConnectAsync(cluster.Leader());
+        using var connection = await (
+            gateway is { } id ? cluster.ConnectAsync(id, ClusterNodes.GatewayPort) : cluster.ConnectAsync(cluster.Leader())
+        );
         var request = new ListOffsetsRequest
         {
             ReplicaId = -1,

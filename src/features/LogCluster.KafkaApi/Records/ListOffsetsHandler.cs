@@ -82,7 +82,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
 
     private LookupClient ClientOf(RequestContext context)
     {
-        var client = context.Client;
+        // A gateway cannot see the downloads of a lookup, so the leader charges them.
+        var client = context.Client with { IsPaid = false };
         return new(client.Caller.Principal, () => quotas.IsOverFetchQuota(client), bytes => quotas.ChargeFetched(client, bytes));
     }
 
