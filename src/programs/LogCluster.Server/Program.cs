@@ -127,7 +127,7 @@ internal static class Program
 
         foreach (var (key, value) in config.OfListeners)
             Console.WriteLine($"{key}={ForeignKeys.FindSecurityKey(key)!.WithoutSecrets(value.Value)}  # {value.Origin}");
-        foreach (var key in config.Ignored)
+        foreach (var key in config.Ignored.Where(key => !BucketSettings.Uses(config, key)))
             Console.WriteLine($"# {ForeignKeys.Describe(key)} is ignored");
         if (fault is null)
             return 0;

@@ -43,6 +43,13 @@ public sealed class TieringSettingsTests
         );
     }
 
+    [Fact]
+    public void The_credentials_file_of_the_plugin_is_rejected()
+    {
+        var config = NodeConfig.Of((BucketSettings.UrlKey, "s3://old"), ("rsm.config.storage.aws.credentials.file", "/keys"));
+        Assert.Throws<BrokerConfigurationException>(() => BucketSettings.From(config, "/"));
+    }
+
     [Theory]
     [InlineData("rsm.config.key.prefix", "kafka/", "s3://old/kafka")]
     [InlineData("rsm.config.encryption.enabled", "true", null)]

@@ -83,6 +83,14 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
         if (!IsServed(config))
             return null;
         var place = PlaceOf(config);
+        if (place.S3 is not null && Of(config, "storage.aws.credentials.file") is not null)
+        {
+            throw new BrokerConfigurationException(
+                $"{PlugInPrefix}storage.aws.credentials.file is not supported. "
+                    + "Remove it, and set AWS_SHARED_CREDENTIALS_FILE to a file in the AWS profile format."
+            );
+        }
+
         return new(place.S3, place.Directory, place.KeyPrefix)
         {
             Directory = place.Directory is null ? null : NodeSettings.FullPathOf(place.Directory, baseDirectory),
