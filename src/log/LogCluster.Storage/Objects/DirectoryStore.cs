@@ -23,8 +23,19 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
         var directory = Path.GetDirectoryName(path)!;
         var file = await call.RunAsync(() =>
         {
-            disk.CreateDirectoryDurably(directory);
-            return call.Own(disk.Recreate(path + UnfinishedSuffix));
+            while (true)
+            {
+                disk.CreateDirectoryDurably(directory);
+                try
+                {
+                    return call.Own(disk.Recreate(path + UnfinishedSuffix));
+                }
+                catch (IOException) when (!disk.DirectoryExists(directory) && disk.DirectoryExists(root))
+                {
+                    // A concurrent deletion has removed the empty directory.
+                    cancellation.ThrowIfCancellationRequested();
+                }
+            }
         });
         var checksum = 0u;
         for (var position = 0L; position < lengthBytes; position += buffer.Length)
@@ -89,7 +100,30 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
             var path = PathOf(key);
             if (disk.FileExists(path))
                 disk.DeleteFile(path);
+            if (disk is PosixDisk && key.EndsWith(".log", StringComparison.Ordinal))
+                DeleteEmptyParents(path);
         });
+    }
+
+    /// <summary>
+    /// Deletes the partition and topic directories of a segment if they are empty. <see cref="IDisk.DeleteDirectory"/> is recursive, so
+    /// it could delete another broker's concurrent upload.
+    /// </summary>
+    private void DeleteEmptyParents(string segmentPath)
+    {
+        try
+        {
+            var directory = new FileInfo(segmentPath).Directory!;
+            for (var level = 0; level < 2 && directory.FullName.Length > root.Length && directory.LinkTarget is null; level++)
+            {
+                directory.Delete(recursive: false);
+                directory = directory.Parent!;
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The directory is still in use, or already deleted.
+        }
     }
 
     public Task AbortPutsAsync(string key, CancellationToken cancellation) => DeleteAsync(key + UnfinishedSuffix, cancellation);
