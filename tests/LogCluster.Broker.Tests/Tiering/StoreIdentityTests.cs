@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Rules;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
@@ -60,7 +61,7 @@ public sealed class StoreIdentityTests
         {
             await cluster.CreateTieredAsync();
             await cluster.UntilAsync(() => nodes.Count(node => cluster.StoreProblemOf(node) != "") == 2);
-            Assert.Equal(ErrorCode.None, await cluster.AlterAsync(ConfigResource.AllBrokers, (IdKey, $"adopt:{cluster.Leader()}")));
+            await RequestAdoptionAsync(cluster, cluster.Leader());
             await cluster.FillAsync(0, 40);
             await cluster.Delay(TimeSpan.FromSeconds(20));
         });
@@ -143,6 +144,78 @@ public sealed class StoreIdentityTests
         cluster.Bucket.Faults = (_, _) => BucketFault.None;
         cluster.Run(() => cluster.UntilAsync(() => cluster.StoreProblemOf(1) == ""));
         Assert.DoesNotContain(IdKey, cluster.Image.ConfigsOf(ConfigResource.AllBrokers).Keys);
+    }
+
+    [Fact]
+    public void An_abandoned_store_does_not_get_the_marker_of_an_adopted_store()
+    {
+        using var cluster = Create(3);
+        cluster.FillAndOffload(1, 2, 3);
+        var (leader, adopter) = (cluster.Leader(), (cluster.Leader() % 3) + 1);
+        Restart(cluster, adopter, "unmounted");
+        cluster.Run(async () =>
+        {
+            await cluster.UntilInSyncAsync(leader, Name, 3);
+            await RequestAdoptionAsync(cluster, adopter);
+            await cluster.FillAsync(40, 60);
+            await cluster.Delay(TimeSpan.FromSeconds(20));
+        });
+        var marker = Assert.Single(cluster.Bucket.Markers.Keys, key => key.EndsWith(IdOf(cluster), StringComparison.Ordinal));
+        Assert.StartsWith("unmounted/", marker, StringComparison.Ordinal);
+        Assert.Contains("lacks this cluster's marker", cluster.StoreProblemOf(leader), StringComparison.Ordinal);
+        Assert.Equal(36, cluster.LogOf(adopter).LocalStartOffset);
+    }
+
+    [Theory]
+    [InlineData(1, long.MaxValue, BucketFault.Refuses)]
+    [InlineData(1, 0, BucketFault.None)]
+    [InlineData(7, long.MaxValue, BucketFault.None)]
+    public void A_failed_expired_or_unanswered_adoption_changes_nothing(int broker, long expiresMs, BucketFault fault)
+    {
+        using var cluster = Create(1);
+        cluster.FillAndOffload(1);
+        var id = IdOf(cluster);
+        cluster.Run(async () =>
+        {
+            cluster.Bucket.Faults = (_, _) => fault;
+            await RequestAdoptionAsync(cluster, broker, expiresMs);
+            cluster.Bucket.Faults = (_, _) => BucketFault.None;
+            await cluster.FillAsync(40, 60);
+            await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 56);
+        });
+        Assert.Equal(id, IdOf(cluster));
+    }
+
+    [Fact]
+    public void A_stale_copy_with_the_marker_is_rejected_until_it_is_adopted()
+    {
+        using var cluster = Create(1);
+        cluster.FillAndOffload(1);
+        cluster.Bucket.Objects.Remove(cluster.Bucket.Objects.Keys.Last());
+        Restart(cluster, 1, "prefix");
+        cluster.Run(() => cluster.UntilAsync(() => cluster.StoreProblemOf(1).Contains("stale copy", StringComparison.Ordinal)));
+        cluster.Run(() => RequestAdoptionAsync(cluster, 1));
+        Restart(cluster, 1, "prefix");
+        cluster.Run(async () => await cluster.Delay(TimeSpan.FromSeconds(10)));
+        Assert.Equal("", cluster.StoreProblemOf(1));
+    }
+
+    [Fact]
+    public void An_archived_marker_is_reported_with_its_remedy()
+    {
+        using var cluster = Create(1);
+        cluster.FillAndOffload(1);
+        cluster.Bucket.Faults = (_, _) => throw new IOException("s3://bucket answers InvalidObjectState (403)");
+        cluster.Run(() => cluster.UntilAsync(() => cluster.StoreProblemOf(1).Contains("adopt-store 1", StringComparison.Ordinal)));
+    }
+
+    private static string IdOf(TestCluster cluster) => StoreIdSetting.IdOf(cluster.Image.ConfigsOf(ConfigResource.AllBrokers)[IdKey])!;
+
+    private static async Task RequestAdoptionAsync(TestCluster cluster, int broker, long expiresMs = long.MaxValue)
+    {
+        var request = StoreIdSetting.AdoptionBy(new(broker), expiresMs, IdOf(cluster));
+        Assert.Equal(ErrorCode.None, await cluster.AlterAsync(ConfigResource.AllBrokers, (IdKey, request)));
+        await cluster.Delay(TimeSpan.FromSeconds(3));
     }
 
     private static void Restart(TestCluster cluster, int node, string prefix)

@@ -62,6 +62,9 @@ public sealed class TieredTopicTests : IDisposable
         );
         Assert.Equal(1, Assert.Single(found.GetProperty("data").GetProperty("records").EnumerateArray()).GetProperty("offset").GetInt64());
         Assert.Equal("last"u8.ToArray(), (await console.GetAsync("topics/old/records/0/2")).GetProperty("value").GetBytesFromBase64());
+
+        await logctl.LinesAsync("topics trim old:0 --to 3 --execute");
+        await Wait.UntilAsync(() => Directory.GetDirectories(Bucket).Length == 0, () => "empty directories remain in the store");
     }
 
     [Fact]
@@ -146,7 +149,11 @@ public sealed class TieredTopicTests : IDisposable
         Assert.Equal(["0"], await logctl.ColumnsAsync("search old --text first", "offset"));
 
         await RestartWithAsync(Directory.CreateDirectory($"{Bucket}-empty").FullName);
+        await UntilHealthSaysAsync(logctl, "adopt-store");
+        Assert.Contains("the segment of old-0", (await logctl.RunAsync("cluster adopt-store 1")).Errors, StringComparison.Ordinal);
         await FollowAdviceAsync("cluster adopt-store 1 --execute");
+        await UntilHealthSaysAsync(logctl, "are lost");
+        Assert.Contains("are lost", (await logctl.RunAsync("consume old --from 0")).EndedWith(1).Errors, StringComparison.Ordinal);
         (await logctl.RunAsync("search old --text first --timeout 5s")).EndedWith(1);
         await FollowAdviceAsync("topics trim old:0 --to 2 --execute");
         await Wait.ForAsync(() => logctl.RunAsync("health"), result => result.ExitCode == 0);
@@ -290,7 +297,10 @@ public sealed class TieredTopicTests : IDisposable
         Assert.Contains(UrlKey, bundle["nodes/1/configuration.json"], StringComparison.Ordinal);
         var described = await logctl.LinesAsync("config describe broker/1 --all -o jsonl");
         Assert.Contains(described, line => line.Contains(UrlKey, StringComparison.Ordinal));
-        string[] texts = [health.Output, await node.RunOfflineAsync("config"), .. described, .. node.Lines, .. bundle.Values];
+        var config = await node.RunOfflineAsync("config");
+        Assert.Contains("azure.account.key is ignored", config, StringComparison.Ordinal);
+        Assert.DoesNotContain("aws.access.key.id is ignored", config, StringComparison.Ordinal);
+        string[] texts = [health.Output, config, .. described, .. node.Lines, .. bundle.Values];
         Assert.All(texts, text => Assert.DoesNotContain("do-not-tell", text, StringComparison.Ordinal));
     }
 

@@ -24,7 +24,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
     /// <summary>Says how a call behaves, by its key and by whether it changes the bucket.</summary>
     public Func<string, bool, BucketFault> Faults { get; set; } = (_, _) => BucketFault.None;
 
-    /// <summary>The number of reads, without those of markers.</summary>
+    /// <summary>The number of reads, without those of markers and the one-byte existence checks.</summary>
     public int ReadCount { get; private set; }
 
     public int RunningCountMax { get; set; }
@@ -71,7 +71,8 @@ public sealed class SimulatedBucket(SimulatedWorld world)
         public async Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation)
         {
             var count = 0;
-            bucket.ReadCount += IsMarker(key) ? 0 : 1;
+            var isProbe = destination.Length == 1;
+            bucket.ReadCount += IsMarker(key) || isProbe ? 0 : 1;
             await CallAsync(
                 key,
                 isChange: false,
@@ -82,7 +83,8 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                     count = Math.Min(rest.Length, destination.Length);
                     rest[..count].CopyTo(destination.Span);
                 },
-                cancellation
+                cancellation,
+                isProbe
             );
             return count;
         }
@@ -105,7 +107,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
         public Task AbortPutsAsync(string key, CancellationToken cancellation) =>
             CallAsync(key, isChange: true, () => bucket.UnfinishedPuts.Remove(key), cancellation);
 
-        private async Task CallAsync(string key, bool isChange, Action effect, CancellationToken cancellation)
+        private async Task CallAsync(string key, bool isChange, Action effect, CancellationToken cancellation, bool isProbe = false)
         {
             var fault = bucket.Faults(key, isChange);
             var delay = fault switch
@@ -114,7 +116,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
                 BucketFault.IsSlow => LongDelay,
                 _ => TimeSpan.FromMilliseconds(5),
             };
-            var weight = IsMarker(key) ? 0 : 1;
+            var weight = IsMarker(key) || isProbe ? 0 : 1;
             bucket.RunningCount += weight;
             bucket.RunningCountMax = Math.Max(bucket.RunningCountMax, bucket.RunningCount);
             try

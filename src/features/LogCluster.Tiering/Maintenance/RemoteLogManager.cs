@@ -45,6 +45,9 @@ public sealed class RemoteLogManager(
     /// <summary>The number of task intervals, five minutes by default, after which lagging uploads are reported.</summary>
     private const int TrendIntervals = 10;
 
+    /// <summary>The number of partitions that confirm segments at once, and the number that probe their oldest segment.</summary>
+    private const int ChecksMax = 16;
+
     private readonly AsyncSignal _wakes = new(services.Time);
     private readonly SegmentTransfers _transfers = new(services);
     private readonly DeletedTopics _deleted = new(services, metadata, runtime.Failures);
@@ -115,6 +118,8 @@ public sealed class RemoteLogManager(
             {
                 _early.Run(_logs.Where(IsUsable), lowOnSpace, _image.IsFinalizedAt(ReleaseLevel.V011));
                 StartTransfers();
+                StartConfirmations();
+                StartProbes();
             }
 
             if (hasDeletions || MonotonicMs - sweptMs >= IntervalMs)
@@ -131,7 +136,9 @@ public sealed class RemoteLogManager(
             );
         }
 
-        var transfers = _logs.SelectMany(log => new[] { log.Upload.Running, log.Deletion.Running, log.LossCheck });
+        var transfers = _logs.SelectMany(log =>
+            new[] { log.Upload.Running, log.Deletion.Running, log.Confirmation.Running, log.LossCheck }
+        );
         foreach (var transfer in transfers.Concat([_deleted.Recording, _deleted.Sweep, _early.Requests]))
             await transfer;
     }
@@ -175,6 +182,7 @@ public sealed class RemoteLogManager(
         return MonotonicMs >= log.DueMs
             || log.Upload.HasFinished
             || log.Deletion.HasFinished
+            || log.Confirmation.HasFinished
             || (log.Remote.Lost.HasSuspect && log.LossCheck.IsCompleted)
             || log.Epoch != replica.Leadership.Epoch
             || isUnknown
@@ -189,7 +197,7 @@ public sealed class RemoteLogManager(
         var replica = log.Remote.Replica;
         var epoch = replica.Leadership.Epoch;
         var wasUnknown = replica.Log.Tier.CopiedEndOffset < 0;
-        var finished = Array.FindAll([log.Upload, log.Deletion], slot => slot.HasFinished);
+        var finished = Array.FindAll([log.Upload, log.Deletion, log.Confirmation], slot => slot.HasFinished);
         var isRegular = MonotonicMs >= log.DueMs;
         log.DueMs = MaintenanceDeadlines.After(MonotonicMs, IntervalMs);
         try
@@ -233,12 +241,53 @@ public sealed class RemoteLogManager(
         }
         catch (IOException)
         {
-            // An outage proves no loss. The failed read is already reported, and its retry starts another check.
+            // An outage proves no loss. The next failed read or probe starts another check.
         }
         catch (Exception e)
         {
             runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
         }
+    }
+
+    /// <summary>Probes the oldest segment of led partitions at startup, after an adoption, and every five minutes by default.</summary>
+    private void StartProbes()
+    {
+        var storeId = services.Identity.VerifiedId;
+        var due = _logs
+            .Where(log => log.Probed.StoreId != storeId || (MonotonicMs - log.Probed.AtMs) / TrendIntervals >= IntervalMs)
+            .Where(log => IsUsable(log) && log.LossCheck.IsCompleted)
+            .Where(log => log.Remote is { Replica: { IsLeader: true, Log.View.HasRemotePart: true }, Chain: not null })
+            .OrderBy(log => log.Probed.AtMs);
+        foreach (var log in due.Take(ChecksMax - _logs.Count(log => !log.LossCheck.IsCompleted)))
+            (log.Probed, log.LossCheck) = ((storeId, MonotonicMs), CheckLossAsync(log.Remote));
+    }
+
+    private void StartConfirmations()
+    {
+        var due = _logs
+            .Where(log => IsUsable(log) && log.Evictable is [.., var last] && last.EndOffset > log.Remote.ConfirmedEndOffset)
+            .Where(log => log.Confirmation is { IsFree: true, HasFinished: false } slot && MonotonicMs >= slot.RetryAtMs)
+            .OrderBy(log => log.Confirmation.StartedMs);
+        foreach (var log in due.Take(ChecksMax - _logs.Count(log => !log.Confirmation.IsFree)))
+            log.Confirmation.Running = ConfirmAsync(log);
+    }
+
+    private async Task ConfirmAsync(TierMaintenance log)
+    {
+        var (slot, isConfirmed) = (log.Confirmation, false);
+        slot.StartedMs = MonotonicMs;
+        try
+        {
+            isConfirmed = await log.Remote.Eviction.ConfirmAsync(log.Evictable);
+        }
+        catch (Exception e)
+        {
+            runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
+        }
+
+        slot.RetryAtMs = MonotonicMs + (isConfirmed ? 0 : Math.Min(IntervalMs, PauseMsMax));
+        slot.HasFinished = true;
+        Wake();
     }
 
     private void StartTransfers()

@@ -35,6 +35,14 @@ internal sealed class TierMaintenance(RemoteLog remote)
 
     public TransferSlot Deletion { get; } = new();
 
+    /// <summary>The extents that local retention deletes once the store confirms them, as of the last maintenance pass.</summary>
+    public IReadOnlyList<Extent> Evictable { get; private set; } = [];
+
+    public TransferSlot Confirmation { get; } = new();
+
+    /// <summary>The store id and the monotonic time of the last probe of the oldest segment.</summary>
+    public (string? StoreId, long AtMs) Probed { get; set; }
+
     /// <summary>The running search for lost offsets. The task never faults.</summary>
     public Task LossCheck { get; set; } = Task.CompletedTask;
 
@@ -69,7 +77,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// </param>
     public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace, bool isRegular)
     {
-        (Epoch, Deletable) = (epoch, []);
+        (Epoch, Deletable, Evictable) = (epoch, [], []);
         RestoreEpochs();
         var snapshot = Log.Tier.Snapshot();
         if (remote.ChainOf(snapshot.Epochs) is not { } chain)
@@ -86,7 +94,20 @@ internal sealed class TierMaintenance(RemoteLog remote)
         }
 
         remote.OnKnown();
-        if (!Log.Config.IsTiered || Replica.DeleteOldSegments(wallClockMs, isShortOfSpace) == 0)
+        if (Log.Config.IsTiered)
+        {
+            Evict(wallClockMs, isShortOfSpace);
+            var endOffset = Log.Retention.FindEvictableEndOffset(Replica.HighWatermark.Current, wallClockMs, isShortOfSpace);
+            Evictable = [.. chain.Within(Math.Max(Log.LogStartOffset, Log.LocalStartOffset), endOffset)];
+        }
+
+        if (Evictable.Count == 0)
+            remote.Eviction.Reset();
+    }
+
+    private void Evict(long wallClockMs, bool isShortOfSpace)
+    {
+        if (Replica.DeleteOldSegments(wallClockMs, isShortOfSpace) == 0)
             return;
         Replica.SignalChange();
         if (isShortOfSpace)
@@ -192,7 +213,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
     }
 }
 
-/// <summary>The state of one partition's uploads, or of its deletions. Each kind runs one at a time, independently of the other.</summary>
+/// <summary>The state of one partition's uploads, deletions or confirmations. Each kind runs one at a time, independently.</summary>
 internal sealed class TransferSlot
 {
     private volatile bool _hasFinished;

@@ -48,12 +48,19 @@ public sealed partial class StoreIdentity(
 
     // Owned by the loop.
     private string? _candidateId;
+    private string? _upToDateId;
+    private string? _attemptedRequest;
     private int _failureCount;
 
-    public bool IsVerified => _verifiedId is { } id && id == _recorded.Value;
+    public bool IsVerified => VerifiedId is not null;
+
+    /// <summary>The id of the store; null unless it is verified.</summary>
+    public string? VerifiedId => _verifiedId is { } id && id == _recorded.Id ? id : null;
 
     /// <summary>Why the store is not verified, as a clause; null if it is, or before the first result.</summary>
     public string? Problem => _problem;
+
+    private string AdoptionAdvice => $"If this store is correct, run: logctl cluster adopt-store {self} --execute";
 
     private string CandidateId => _candidateId ??= Uuid.Random(_random).ToString();
 
@@ -72,7 +79,7 @@ public sealed partial class StoreIdentity(
     /// </summary>
     public async Task RequireAsync()
     {
-        if (_verifiedId is not { } id || id != _recorded.Value)
+        if (VerifiedId is not { } id)
             throw new IOException(Problem ?? $"{bucket.Settings} is not verified yet");
         if (await bucket.HasMarkerAsync(id))
             return;
@@ -124,35 +131,90 @@ public sealed partial class StoreIdentity(
     /// <summary>Returns the id of the store's marker, or null if no topic has been tiered yet. Throws <see cref="IOException"/>.</summary>
     private async Task<string?> VerifyAsync(Recorded recorded)
     {
-        switch (recorded)
+        var adopter = StoreIdSetting.AdopterOf(recorded.Value, runtime.WallClockMs);
+        if (adopter == self && recorded.Value != _attemptedRequest)
+            return await AdoptOnRequestAsync(recorded);
+        switch (recorded.Id, recorded.IsInUse)
         {
             case (null, false):
                 // Test the access, but record no id, so that a wrong address can still be corrected freely.
                 await WriteMarkerAsync(CandidateId);
                 await bucket.DeleteMarkerAsync(CandidateId);
                 return null;
+            case (null, true) when adopter is not null:
+                throw new MetadataUnavailableException($"broker {adopter} has not finished its store adoption");
             case (null, true):
                 await CheckSegmentsAsync(acceptsNone: true);
-                return await AdoptAsync();
-            case ({ } id, _) when StoreIdSetting.IsId(id):
+                await WriteMarkerAsync(CandidateId);
+                return await AdoptAsync(CandidateId);
+            case ({ } id, _):
                 _candidateId = null;
-                if (await bucket.HasMarkerAsync(id))
-                    return id;
-                _verifiedId = null;
-                await CheckSegmentsAsync(acceptsNone: false);
-                await WriteMarkerAsync(id);
-                LogStoreAdopted(_logger, bucket.Settings);
-                return id;
-            default:
-                return recorded.Value == StoreIdSetting.AdoptionBy(self)
-                    ? await AdoptAsync()
-                    : throw new MetadataUnavailableException("a store adoption is unfinished. Run logctl cluster adopt-store again");
+                if (!await HasMarkerAsync(id))
+                    await RestoreMarkerAsync(id);
+                else if (id != _upToDateId && recorded.IsInUse)
+                    await RejectStaleCopyAsync(id);
+                return _upToDateId = id;
+        }
+    }
+
+    private async Task<bool> HasMarkerAsync(string id)
+    {
+        try
+        {
+            return await bucket.HasMarkerAsync(id);
+        }
+        catch (IOException e) when (e.Message.Contains("InvalidObjectState", StringComparison.Ordinal))
+        {
+            throw new IOException($"the marker object is archived: {e.Message}. Remove the lifecycle transition. {AdoptionAdvice}", e);
+        }
+    }
+
+    private async Task RestoreMarkerAsync(string id)
+    {
+        (_verifiedId, _upToDateId) = (null, null);
+
+        // After an explicit adoption, segments do not identify the store: the abandoned store contains them too.
+        if (StoreIdSetting.AdoptedMsOf(id) is not null)
+            throw WrongStore("");
+        await CheckSegmentsAsync(acceptsNone: false);
+        await WriteMarkerAsync(id);
+        LogStoreAdopted(_logger, bucket.Settings);
+    }
+
+    /// <summary>
+    /// Rejects a store that contains a partition's oldest segment but not its newest, which no lifecycle rule explains. An explicit
+    /// adoption has accepted the absence of earlier uploads.
+    /// </summary>
+    private async Task RejectStaleCopyAsync(string id)
+    {
+        var adoptedMs = StoreIdSetting.AdoptedMsOf(id) ?? long.MinValue;
+        foreach (var newest in (await SampleNewestAsync()).Where(segment => segment.EventMs > adoptedMs))
+        {
+            var oldest = catalog.Find(newest.Partition.Id)?.Finished.MinBy(segment => segment.EndOffset);
+            if (oldest is null || await bucket.HasAsync(newest) || !await bucket.HasAsync(oldest))
+                continue;
+            throw new IOException(
+                $"{bucket.Settings} may be a stale copy: it lacks the segment of {newest.Partition} at offset {newest.StartOffset}. "
+                    + $"Complete the copy, or correct the address. {AdoptionAdvice}"
+            );
         }
     }
 
     /// <summary>Checks that the store contains the most recent uploads.</summary>
     /// <param name="acceptsNone">False if a marker exists elsewhere: an empty store may then be a directory that is not shared.</param>
     private async Task CheckSegmentsAsync(bool acceptsNone)
+    {
+        var newest = await SampleNewestAsync();
+        if (newest is [] && !acceptsNone)
+            throw WrongStore("");
+        foreach (var segment in newest)
+        {
+            if (!await bucket.HasAsync(segment))
+                throw WrongStore($" and the segment of {segment.Partition} at offset {segment.StartOffset}");
+        }
+    }
+
+    private async Task<List<RemoteSegment>> SampleNewestAsync()
     {
         var newest = (await WithMetadataAsync(catalog.RefreshAllAsync()))
             .Where(partition => !partition.IsTopicDeleted)
@@ -161,26 +223,45 @@ public sealed partial class StoreIdentity(
             .OrderByDescending(segment => segment.EventMs)
             .Take(SampleCount)
             .ToList();
-        if (newest is [] && !acceptsNone)
-            throw WrongStore("");
-        foreach (var segment in newest.Where(segment => newest[0].EventMs - segment.EventMs <= SampleAgeMsMax))
-        {
-            if (!await bucket.HasAsync(segment))
-                throw WrongStore($" and the segment of {segment.Partition} at offset {segment.StartOffset}");
-        }
+        return newest.FindAll(segment => newest[0].EventMs - segment.EventMs <= SampleAgeMsMax);
     }
 
     private IOException WrongStore(string alsoMissing) =>
         new(
             $"{bucket.Settings} lacks this cluster's marker object{alsoMissing}. "
                 + "Check that all brokers use the same bucket and prefix, or the same shared mount. "
-                + $"If this store is correct, run: logctl cluster adopt-store {self} --execute"
+                + AdoptionAdvice
         );
 
-    private async Task<string> AdoptAsync()
+    /// <summary>Attempts an adoption once, and withdraws a failed request, so that a store that appears later is not adopted.</summary>
+    private async Task<string> AdoptOnRequestAsync(Recorded request)
     {
-        var id = CandidateId;
-        await WriteMarkerAsync(id);
+        _attemptedRequest = request.Value;
+        var id = StoreIdSetting.AdoptedId(Uuid.Random(_random), runtime.WallClockMs);
+        try
+        {
+            await WriteMarkerAsync(id);
+        }
+        catch (IOException) when (request == _recorded)
+        {
+            await RecordAsync(request.Id ?? "");
+            throw;
+        }
+
+        return request.Value == _recorded.Value
+            ? await AdoptAsync(id)
+            : throw new MetadataUnavailableException("the adoption was cancelled");
+    }
+
+    private async Task<string> AdoptAsync(string id)
+    {
+        await RecordAsync(id);
+        LogStoreAdopted(_logger, bucket.Settings);
+        return id;
+    }
+
+    private async Task RecordAsync(string id)
+    {
         var request = new IncrementalAlterConfigsRequest
         {
             Resources = [new() { ResourceType = ConfigResource.BrokerType, Configs = [new() { Name = StoreIdSetting.Key, Value = id }] }],
@@ -188,8 +269,6 @@ public sealed partial class StoreIdentity(
         var error = (await WithMetadataAsync(controller.AlterConfigsAsync(request))).Responses[0].ErrorCode;
         if (error != ErrorCode.None)
             throw new MetadataUnavailableException($"the controller rejects this broker's change of {StoreIdSetting.Key}: {error}");
-        LogStoreAdopted(_logger, bucket.Settings);
-        return id;
     }
 
     private async Task WriteMarkerAsync(string id)
@@ -223,7 +302,10 @@ public sealed partial class StoreIdentity(
 
     /// <param name="Value">The value of the store id setting.</param>
     /// <param name="IsInUse">Whether the segment metadata topic exists.</param>
-    private sealed record Recorded(string? Value, bool IsInUse);
+    private sealed record Recorded(string? Value, bool IsInUse)
+    {
+        public string? Id { get; } = StoreIdSetting.IdOf(Value);
+    }
 
     private sealed class MetadataUnavailableException(string message) : IOException(message);
 }

@@ -38,11 +38,16 @@ internal sealed class LostRecords(RemotePartition name, Func<PartitionLog> log, 
             Volatile.Write(ref _suspect, segment);
     }
 
-    /// <summary>Measures the gap around a missing segment, or rechecks the known gap. Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Measures the gap around a missing segment, or rechecks the known gap. Without either, it probes the oldest segment, which a
+    /// lifecycle rule removes first. Throws <see cref="IOException"/>.
+    /// </summary>
     public async Task CheckAsync(SegmentChain chain)
     {
         var extents = chain.Within(log().LogStartOffset, log().LocalStartOffset).ToList();
         var (suspect, known) = (Interlocked.Exchange(ref _suspect, null), Current);
+        if (known is null)
+            suspect ??= extents.FirstOrDefault()?.Segment;
         Predicate<Extent> isAffected = suspect is null
             ? extent => extent.FromOffset >= known?.FromOffset && extent.EndOffset <= known.EndOffset
             : extent => extent.Segment.Id == suspect.Id;

@@ -43,6 +43,7 @@ public sealed class RemoteLog : IRemoteLog
         Name = new(replica.TopicPartition.Topic, new(replica.TopicId, replica.TopicPartition.Partition));
         _known = new(services.Time);
         _reader = new(services.Bucket, services.Cache, OnDownloaded);
+        Eviction = new(Name, services);
         Lost = new(Name, () => replica.Log, services);
     }
 
@@ -52,7 +53,9 @@ public sealed class RemoteLog : IRemoteLog
 
     internal LostRecords Lost { get; }
 
-    public bool IsStoreVerified => _services.Identity.IsVerified;
+    internal EvictionGuard Eviction { get; }
+
+    public long ConfirmedEndOffset => Eviction.EndOffset;
 
     public bool IsUnreadable => Lost.EndOffset > 0 || _services.Time.MonotonicMs() < Volatile.Read(ref _unreadableUntilMs);
 
@@ -67,7 +70,8 @@ public sealed class RemoteLog : IRemoteLog
             var ofCopies = _services.Identity.Problem
                 ?? _problems[(int)BucketOperation.Copy]
                 ?? (trend.IsFallingBehind && Replica.IsLeader ? "the copies are slower than the producers" : null);
-            return new(remoteBytes, pendingBytes, Lost.Problem ?? ofCopies ?? Array.Find(_problems, problem => problem is not null))
+            var other = Array.Find(_problems, problem => problem is not null) ?? Eviction.Problem;
+            return new(remoteBytes, pendingBytes, Lost.Problem ?? ofCopies ?? other)
             {
                 UncopiedBytes = Replica.Log.Tier.UncopiedBytes,
                 UncopiedBytesPerSecond = trend.BytesPerSecond,

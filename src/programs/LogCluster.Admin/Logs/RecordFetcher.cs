@@ -93,7 +93,7 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
             );
             using var response = await waiting.WaitAsync(cancellation);
             if (cluster.Throttle is not { } throttle)
-                return Collect(response, records);
+                return await StopAtLossAsync(broker, Collect(response, records));
             List<(TopicPartition, ErrorCode)> retries = [];
             await throttle.RunAsync(
                 () =>
@@ -104,8 +104,43 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
                 },
                 cancellation
             );
-            return retries;
+            return await StopAtLossAsync(broker, retries);
         }
+    }
+
+    /// <summary>
+    /// Ends the reading if lost objects of tiered storage explain a storage error. Otherwise, or without DESCRIBE on the cluster, it
+    /// returns the partitions to retry.
+    /// </summary>
+    private async Task<List<(TopicPartition, ErrorCode)>> StopAtLossAsync(
+        BrokerConnection broker,
+        List<(TopicPartition, ErrorCode)> retries
+    )
+    {
+        var failed = retries.Where(retry => retry is (_, ErrorCode.KafkaStorageError)).Select(retry => retry.Item1).ToList();
+        if (failed.Count == 0)
+            return retries;
+        var request = new DescribeLogDirsRequest { Topics = [] };
+        foreach (var (name, indexes) in failed.ByTopic())
+            request.Topics.Add(new() { Topic = name, Partitions = indexes });
+        try
+        {
+            using var response = await broker.SendAsync(request);
+            var losses =
+                from topic in response.Body.Results.SelectMany(directory => directory.Topics)
+                from log in topic.Partitions
+                let id = new TopicPartition(topic.Name, log.PartitionIndex)
+                where failed.Contains(id) && Positions[id] < log.LostEndOffset
+                select new AdminException($"{id}: {log.BucketProblem}");
+            if (losses.FirstOrDefault() is { } loss)
+                _damage ??= loss;
+        }
+        catch (Exception e) when (e is AdminException or IOException or TimeoutException)
+        {
+            // Retrying the whole fetch would duplicate the records that were already collected.
+        }
+
+        return _damage is null ? retries : [];
     }
 
     private List<(TopicPartition, ErrorCode)> Collect(BrokerResponse<FetchResponse> response, List<ConsumedRecord> records)

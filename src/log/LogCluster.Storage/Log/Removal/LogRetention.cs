@@ -84,12 +84,22 @@ public sealed class LogRetention
         _log.ChangeOrFail(OnLogStartAdvanced);
     }
 
-    private int CountDeletable(long highWatermark, long wallClockMs, bool isShortOfSpace)
+    /// <summary>Returns the local start offset that local retention would reach if the store confirmed all uploaded segments.</summary>
+    public long FindEvictableEndOffset(long highWatermark, long wallClockMs, bool isShortOfSpace)
+    {
+        lock (_log.Sync)
+        {
+            var count = CountDeletable(highWatermark, wallClockMs, isShortOfSpace, confirmedEndOffset: long.MaxValue);
+            return count == 0 ? _log.View.LocalStartOffset : _log.View.EndOffsetOf(count - 1);
+        }
+    }
+
+    private int CountDeletable(long highWatermark, long wallClockMs, bool isShortOfSpace, long? confirmedEndOffset = null)
     {
         if (_log.Config.Tier is not { } tier)
             return RetentionPolicy.CountDeletable(_log.View, _log.Config, highWatermark, wallClockMs);
         var inForce = isShortOfSpace ? tier with { LocalRetentionBytes = 0 } : tier;
-        var copiedEndOffset = _log.Remote is { IsStoreVerified: false } ? -1 : _log.CopiedEndOffset;
+        var copiedEndOffset = Math.Min(_log.CopiedEndOffset, confirmedEndOffset ?? _log.Remote?.ConfirmedEndOffset ?? long.MaxValue);
         return RetentionPolicy.CountEvictable(_log.View, inForce, copiedEndOffset, highWatermark, wallClockMs);
     }
 

@@ -15,8 +15,8 @@ public interface IRemoteLog
     /// <summary>The last read from the bucket has failed, and not long ago.</summary>
     bool IsUnreadable { get; }
 
-    /// <summary>Whether this broker has verified the identity of its object store. Local retention is paused otherwise.</summary>
-    bool IsStoreVerified { get; }
+    /// <summary>The offset below which this broker has just found its local segments in the verified store; -1 if there is none.</summary>
+    long ConfirmedEndOffset { get; }
 
     /// <summary>
     /// Reads as <see cref="PartitionLog.Read"/> does, and never waits: what is not in memory is pending. A result without batches whose

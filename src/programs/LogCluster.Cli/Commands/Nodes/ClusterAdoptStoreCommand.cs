@@ -24,11 +24,17 @@ internal static class ClusterAdoptStoreCommand
         {
             var adoption = new StoreAdoption(context.Admin, new(context.Get(broker)));
             var store = await adoption.DescribeStoreAsync();
+            if (await adoption.FindProblemAsync() is { } problem)
+            {
+                CommandContext.Errors.WriteLine(SafeText.Escape($"Warning: on broker {context.Get(broker)}, {problem}"));
+                CommandContext.Errors.WriteLine("Records that exist only in another store are unreadable after the adoption.");
+            }
+
             if (context.Get(execute))
                 await adoption.ApplyAsync();
             using (var rows = context.Rows("broker", "store", "action"))
                 rows.Write(context.Get(broker), store, ExecuteOption.Action(context, execute, "adopt"));
-            CommandContext.Errors.WriteLine("Adoption resumes local retention, also for uploaded segments that this store lacks.");
+            CommandContext.Errors.WriteLine("Adoption pauses tiered storage on all brokers that use another store.");
             ExecuteOption.Remind(context, execute);
         });
     }
