@@ -1,13 +1,9 @@
-using System.Text;
-using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 using static LogCluster.Broker.Tests.Support.AclRequests;

@@ -1,14 +1,11 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using System.Text.RegularExpressions;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
-using LogCluster.Simulation.Queues;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Amqp;

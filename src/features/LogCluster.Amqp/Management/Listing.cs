@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using System.Text.RegularExpressions;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;

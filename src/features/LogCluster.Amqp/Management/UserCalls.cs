@@ -1,11 +1,8 @@
 using System.Buffers.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Amqp.Connections;
-using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Topologies;
-using LogCluster.Rules;
 using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Management;

@@ -10,7 +10,6 @@ using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 

@@ -3,7 +3,6 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;
-using LogCluster.Replication.InSync;
 
 namespace LogCluster.QueueService.Clients;
 

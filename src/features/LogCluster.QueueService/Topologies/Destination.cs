@@ -2,11 +2,9 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
-using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 

@@ -11,7 +11,6 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 

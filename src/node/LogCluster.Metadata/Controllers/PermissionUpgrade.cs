@@ -1,7 +1,6 @@
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
-using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules;
 

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;

@@ -1,5 +1,4 @@
 using LogCluster.Core.Security;
-using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Rules.Patterns;
 

@@ -1,5 +1,3 @@
-using LogCluster.Core;
-
 namespace LogCluster.Admin.Amqp;
 
 /// <summary>

@@ -4,7 +4,6 @@ using System.Text.Json.Nodes;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
-using LogCluster.Rules;
 
 namespace LogCluster.Admin.Amqp;
 

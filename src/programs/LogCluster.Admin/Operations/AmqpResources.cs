@@ -3,7 +3,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
-using LogCluster.Core.Security;
 using LogCluster.Rules.Patterns;
 using Values = System.Collections.Generic.Dictionary<string, string>;
 

@@ -4,7 +4,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
-using LogCluster.Core;
 
 namespace LogCluster.Admin.Operations;
 

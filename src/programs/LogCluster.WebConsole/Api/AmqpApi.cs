@@ -1,7 +1,5 @@
 using LogCluster.Admin.Amqp;
-using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
-using LogCluster.Admin.Exchanges;
 using LogCluster.Admin.Operations;
 using LogCluster.WebConsole.Sessions;
 

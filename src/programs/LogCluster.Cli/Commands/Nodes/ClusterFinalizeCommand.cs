@@ -4,7 +4,6 @@ using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 
 namespace LogCluster.Cli.Commands.Nodes;
 

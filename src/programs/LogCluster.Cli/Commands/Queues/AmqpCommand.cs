@@ -2,7 +2,6 @@ using System.CommandLine;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
-using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Queues;
 
