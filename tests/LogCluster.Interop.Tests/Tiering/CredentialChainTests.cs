@@ -129,7 +129,10 @@ public sealed class CredentialChainTests : IDisposable
         Directory.CreateSymbolicLink($"{_home}/..data", "REVOKED");
         File.CreateSymbolicLink($"{_home}/keys", "..data/keys");
         await using var node = await StartAsync("AWS_SHARED_CREDENTIALS_FILE=~/keys");
-        await UntilLoggedAsync(node, "(403)");
+        await Wait.ForAsync(
+            () => new Tool(Executables.Logctl, "-b", node.Bootstrap, "health").TryAsync(),
+            health => health.Output.Contains("(403)", StringComparison.Ordinal)
+        );
         await new Tool("ln", "-sfn", "ROTATED", $"{_home}/..data").RunAsync();
         await Wait.UntilAsync(() => !_aws.Keys.IsEmpty, () => string.Join('\n', node.Lines));
     }
