@@ -88,6 +88,15 @@ public sealed class RabbitImageTests : IDisposable
         Assert.Equal(value, Load(out var fault, Image, Write("rabbitmq.conf", text))?.Text(key) ?? fault);
 
     [Fact]
+    public void An_empty_definitions_directory_creates_no_guest()
+    {
+        string[] variables = [Image, Write("rabbitmq.conf", $"load_definitions = {_directory}")];
+        Assert.Null(
+            RabbitImage.Find(EnvironmentSettingsTests.Environment(variables), hasAmqp: true)!.InstallationFor(Load(out _, variables)!)
+        );
+    }
+
+    [Fact]
     public void The_data_of_RabbitMQ_stops_the_start()
     {
         Directory.CreateDirectory($"{_directory}/mnesia/rabbit@host");

@@ -117,6 +117,8 @@ internal sealed class BrokerService : IDisposable
     public async Task StartAsync(NodeSettings settings, ProcessLimits limits, Installation? installation, CancellationToken stop)
     {
         await _lifecycle.RegisterAsync(_config.InitialBrokerRegistrationTimeout, stop);
+        if (settings.AmqpListeners.Count > 0)
+            _replicas.Amqp.RequireEnforcement(_config);
         _replicas.SetStraysAside();
         _server.Limits = _server.Limits with
         {

@@ -103,6 +103,16 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
     }
 
     [Fact]
+    public void An_update_without_tags_keeps_them_and_one_without_a_password_disables_it()
+    {
+        AddBoss();
+        Expect(204, "admin", "PUT users/boss", """{"password":"rotated"}""");
+        var hash = (string)Call("boss", "GET users/boss").Json!["password_hash"]!;
+        Expect(204, "admin", "PUT users/boss", """{"tags":"administrator"}""");
+        Assert.NotEqual(hash, (string?)Call("admin", "GET users/boss").Json!["password_hash"]);
+    }
+
+    [Fact]
     public void A_user_deleted_through_the_Kafka_API_leaves_no_tag_or_permission()
     {
         AddBoss();

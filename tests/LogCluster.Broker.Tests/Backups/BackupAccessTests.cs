@@ -158,6 +158,44 @@ public sealed class BackupAccessTests
         Assert.True(target.Image.Acls.Catalog.Reflects(permission));
     }
 
+    [Fact]
+    public void A_restore_recreates_a_virtual_host_with_its_queue_type_and_promotes_no_existing_user()
+    {
+        using var source = WithTenants();
+        source.Run(1, async connection =>
+        {
+            await connection.AddAclsAsync([.. LegacyPermissions.AclsOf(new(new(CatalogKind.Tags, "shop"), "administrator"))]);
+            await SetHostsAsync("shop");
+            await source.BackUpAsync();
+            await SetHostsAsync("/");
+            var request = Everything(Key);
+            request.WithUsers = 1;
+            ExpectSentence((await source.RestoreAsync(request)).Differences, "tags entry differs");
+            Assert.Empty(source.Image.Acls.Catalog.TagsOf("shop"));
+            Assert.Equal("/,shop", source.Image.ConfigsOf(ConfigResource.AllBrokers)["amqp.quorum.virtual.hosts"]);
+
+            Task SetHostsAsync(string host) =>
+                connection.CallAsync(
+                    new IncrementalAlterConfigsRequest
+                    {
+                        Resources =
+                        [
+                            new()
+                            {
+                                ResourceType = ConfigResource.BrokerType,
+                                Configs =
+                                [
+                                    new() { Name = "amqp.virtual.hosts", Value = host },
+                                    new() { Name = "amqp.quorum.virtual.hosts", Value = host },
+                                ],
+                            },
+                        ],
+                    },
+                    version: 1
+                );
+        });
+    }
+
     private static TestCluster WithTenants()
     {
         var cluster = WithBackup(1, [.. Open, ("logcluster.backup.key", Key)]);

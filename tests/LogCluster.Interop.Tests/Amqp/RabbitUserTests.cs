@@ -141,16 +141,18 @@ public sealed class RabbitUserTests : IDisposable
         Assert.Contains(node.Lines, line => line.StartsWith("RABBITMQ_DEFAULT_USER cannot be used", StringComparison.Ordinal));
     }
 
-    [Fact]
-    public async Task The_guest_of_an_earlier_start_does_not_outlast_a_default_user_unnoticed()
+    [Theory]
+    [InlineData("default_user = app", "has created guest")]
+    [InlineData("", "enable no authorizer")]
+    public async Task A_changed_configuration_that_would_admit_strangers_prevents_startup(string changed, string error)
     {
         await File.WriteAllTextAsync(_file, "default_user = guest");
         await using var node = await AmqpNodes.StartWithVariablesAsync($"RABBITMQ_CONFIG_FILE={_file}");
         await node.Nodes[0].TerminateAsync();
-        await File.WriteAllTextAsync(_file, "default_user = app");
+        await File.WriteAllTextAsync(_file, changed);
         await Assert.ThrowsAnyAsync<Exception>(node.Nodes[0].Launch);
         Assert.Equal(1, await node.Nodes[0].EndAsync());
-        Assert.Contains(node.Nodes[0].Lines, line => line.Contains("has created guest", StringComparison.Ordinal));
+        Assert.Contains(node.Nodes[0].Lines, line => line.Contains(error, StringComparison.Ordinal));
     }
 
     [Fact]

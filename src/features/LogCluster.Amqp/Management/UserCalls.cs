@@ -116,11 +116,15 @@ internal sealed class UserCalls(ApiCall call)
         foreach (var (user, json) in users)
         {
             var (hash, isNew) = (Check(user, json), !Users.Exists(user));
+            var isUpdate = !isNew && call.Request.Method == "PUT";
+            // As in RabbitMQ, an HTTP request without a password disables the current one.
+            if (isUpdate && !call.Request.IsFromTool && Users.HashOf(user) is not null)
+                hash ??= RabbitHashes.OfNoPassword();
             if (isNew)
                 changes.AddRange(call.Catalog.Current.EntriesOf(user).Select(entry => CatalogEntry.Removal(entry.Key)));
             changes.AddRange([
                 Users.EntryOf(user),
-                TagsEntry(user, json.Words("tags")),
+                TagsEntry(user, isUpdate && json.Find("tags") is null ? Users.TagsOf(user) : json.Words("tags")),
                 .. new LimitCalls(call, isOfUsers: true).Plan(user, json.Inner("limits")),
             ]);
             if (hash is not null || isNew)

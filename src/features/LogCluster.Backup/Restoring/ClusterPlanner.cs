@@ -17,6 +17,8 @@ namespace LogCluster.Backup.Restoring;
 internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, RestorePlan plan)
 {
     private const string HostsKey = "amqp.virtual.hosts";
+    private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
+    private const string HostNotesKey = "amqp.virtual.host.notes";
 
     private Selection Selection => plan.Selection;
 
@@ -29,7 +31,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         var saved = Selection.Settings[ConfigResource.AllBrokers].Select(setting => (Key: setting.Name, setting.Value)).ToList();
         if (isNewCluster)
             plan.BrokerSettings.AddRange(saved.Where(setting => setting.Key != HostsKey));
-        PlanVirtualHosts(ConfigDefinition.SplitList(saved.Find(setting => setting.Key == HostsKey).Value ?? ""));
+        PlanVirtualHosts(isNewCluster);
         PlanTopicDefaults(saved.ToImmutableSortedDictionary(one => one.Key, one => one.Value ?? "", StringComparer.Ordinal), isNewCluster);
         if (!Selection.IsWide)
             return;
@@ -75,7 +77,11 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         if (applied.Count > 0)
             plan.Report.Notes.Add($"The restored topics get the saved broker defaults as topic settings: {string.Join(", ", applied)}.");
         var current = image.ConfigsOf(ConfigResource.AllBrokers);
-        var differing = saved.Keys.Where(key => key != HostsKey && saved[key] != current.GetValueOrDefault(key)).ToList();
+        var differing = saved
+            .Keys.Where(key =>
+                key != HostsKey && !plan.BrokerSettings.Contains((key, saved[key])) && saved[key] != current.GetValueOrDefault(key)
+            )
+            .ToList();
         if (!isNewCluster && Selection.Scope == RestoreScope.All && differing.Count > 0)
             plan.Report.Notes.Add($"The cluster is in use, so these broker settings are not restored: {string.Join(", ", differing)}.");
     }
@@ -87,14 +93,33 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         && limit >= 0
         && (target.Long(key) < 0 || limit < target.Long(key));
 
-    private void PlanVirtualHosts(string[] saved)
+    private void PlanVirtualHosts(bool isNewCluster)
     {
-        var wanted = saved
+        var wanted = Saved(HostsKey)
             .Concat(Selection.Definitions.Exchanges.Select(exchange => exchange.VirtualHost))
             .Where(host => Selection.Covers(ResourceNames.PrefixOf(host)))
             .Concat(plan.Queues.Select(queue => queue.Target.VirtualHost));
-        if (wanted.Except(node.Config.AmqpVirtualHosts, StringComparer.Ordinal).ToList() is [_, ..] missing)
-            plan.BrokerSettings.Add((HostsKey, string.Join(',', node.Config.AmqpVirtualHosts.Concat(missing))));
+        if (wanted.Except(node.Config.AmqpVirtualHosts, StringComparer.Ordinal).ToList() is not [_, ..] missing)
+            return;
+        Append(HostsKey, missing);
+        // A new cluster gets the default queue types and the descriptions with the other broker settings.
+        if (isNewCluster)
+            return;
+        Append(QuorumHostsKey, Saved(QuorumHostsKey).FindAll(missing.Contains));
+        Append(HostNotesKey, Saved(HostNotesKey).FindAll(note => missing.Contains(Uri.UnescapeDataString(note.Split(':')[0]))));
+
+        List<string> Saved(string key) =>
+            [
+                .. ConfigDefinition.SplitList(
+                    Selection.Settings[ConfigResource.AllBrokers].FirstOrDefault(one => one.Name == key)?.Value ?? ""
+                ),
+            ];
+
+        void Append(string key, List<string> entries)
+        {
+            if (entries.Count > 0)
+                plan.BrokerSettings.Add((key, string.Join(',', node.Config.List(key).Union(entries, StringComparer.Ordinal))));
+        }
     }
 
     private void PlanAccess()
@@ -104,7 +129,16 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         var entryCount = permissions.OfType<NoOpRecord>().Count();
         if (entryCount > 0 && !image.IsFinalizedAt(ReleaseLevel.V011))
             throw new InvalidDataException("restoring RabbitMQ permissions requires \"logctl cluster finalize\"; or add --without-users");
-        plan.Access.AddRange([.. credentials.Where(IsInScope), .. permissions]);
+        plan.Access.AddRange([.. credentials.Where(IsInScope), .. permissions.Where(record => !CatalogEntry.In(record).Any(IsSuperseded))]);
+        if (
+            plan
+                .Access.OfType<UserScramCredentialRecord>()
+                .Select(user => user.Name)
+                .Intersect(image.Credentials.Users.Keys, StringComparer.Ordinal)
+                .ToList()
+            is [_, ..] existing
+        )
+            plan.Report.Notes.Add($"These users already exist and keep their current passwords: {Excerpt.OfNames(existing)}.");
         var userCount = plan.Access.OfType<UserScramCredentialRecord>().DistinctBy(user => user.Name, StringComparer.Ordinal).Count();
         var (aclCount, quotaCount) = (
             permissions.OfType<AccessControlEntryRecord>().Count(),
@@ -164,7 +198,11 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         if (userCount > 0 && !plan.Point.Credentials.IsEmpty)
             yield return $"The cluster lacks the credentials of {Plural.Of(userCount, "user")}, which require the key. {Remedy}";
         var (saved, acls) = (SavedGrants(image.Credentials), image.Acls.ById.Values.ToHashSet());
-        if (saved.SelectMany(CatalogEntry.In).Count(entry => image.Acls.Catalog.Find(entry.Key) is null) is > 0 and var entryCount)
+        var entries = saved.SelectMany(CatalogEntry.In).Where(entry => !image.Acls.Catalog.Reflects(entry)).ToLookup(IsSuperseded);
+        foreach (var key in entries[true].Select(entry => entry.Key).Where(key => key.Kind != CatalogKind.User))
+            yield return $"The current {AclWords.Of(key.Kind)} entry differs from the saved one: "
+                + $"{key.User} {key.VirtualHost} {key.Name}".Trim();
+        if (entries[false].Count() is > 0 and var entryCount)
             yield return $"The cluster lacks {entryCount} of the saved RabbitMQ users, tags, permissions, limits and parameters. {Remedy}";
         foreach (
             var missing in saved
@@ -180,6 +218,11 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         )
             yield return $"The cluster lacks {Plural.Of(count, "quota")}. {Remedy}";
     }
+
+    /// <summary>Returns whether the cluster has its own value for an entry. An existing user without tags may have been demoted.</summary>
+    private bool IsSuperseded(CatalogEntry entry) =>
+        image.Acls.Catalog.Find(entry.Key) is not null
+        || (entry.Key.Kind == CatalogKind.Tags && image.Credentials.Users.ContainsKey(entry.Key.User));
 
     private bool IsInScope(IMetadataRecord record)
     {

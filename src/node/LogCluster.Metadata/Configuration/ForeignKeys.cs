@@ -110,7 +110,8 @@ public static class ForeignKeys
 
     /// <summary>The key of TLS or SASL that a key with the prefix of a listener sets; null for all others.</summary>
     public static ConfigDefinition? FindSecurityKey(string key) =>
-        FindOfListener(key) is { } known && known.Name.Split('.') is ["ssl" or "sasl" or "principal", ..] or [.., "reauth", "ms"]
+        FindOfListener(key) is { } known
+        && known.Name.Split('.') is ["ssl" or "sasl" or "principal", ..] or ["logcluster", "ssl", "key", "location"] or [.., "reauth", "ms"]
             ? known
             : null;
 

@@ -3,11 +3,13 @@ using LogCluster.Amqp.Management;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Rpc;
+using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService;
@@ -57,6 +59,22 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
 
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
     public Task<ManagementResponse> ManageAsync(ManagementRequest request) => new AmqpNode(Require()).ManageAsync(request);
+
+    /// <summary>
+    /// Throws <see cref="BrokerConfigurationException"/> if RabbitMQ permissions exist, but no authorizer is configured. RabbitMQ settings
+    /// enable one implicitly, so removing a variable or adding one security setting would otherwise open every queue.
+    /// </summary>
+    public void RequireEnforcement(NodeConfig config)
+    {
+        if (
+            !config.IsGiven("authorizer.class.name")
+            && node.Replication.Image.Acls.Catalog.Entries.Any(entry => entry.Key.Kind == CatalogKind.Permission)
+        )
+            throw new BrokerConfigurationException(
+                "This cluster has RabbitMQ permissions, but these settings enable no authorizer. Restore the previous settings, "
+                    + "or set authorizer.class.name; an empty value lets every client access all queues."
+            );
+    }
 
     /// <inheritdoc cref="AmqpNode.InstallAsync"/>
     public Task InstallAsync(Installation installation, CancellationToken stop) => new AmqpNode(Require()).InstallAsync(installation, stop);

@@ -150,6 +150,9 @@ internal sealed partial class RabbitImage
                     OwnsCluster = hasOurLogins,
                 };
         var files = _served.GetValueOrDefault("load_definitions") is { } setting ? Explained(() => DefinitionsAt(setting)) : [];
+        // An empty definitions directory may be an unmounted volume, which must not admit guest.
+        if (NamedUser is null && files is [] && _served.ContainsKey("load_definitions"))
+            return null;
         return user is null && files is [] ? null : new(files, user);
     }
 
