@@ -61,7 +61,7 @@ public static class WarningText
             PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} gets these records, unless you name another target.",
             PlanWarning.OriginsFromHeaders w =>
                 $"The redrive writes to {string.Join(", ", w.Origins)} with your rights, because headers say so. "
-                    + $"Any writer of {w.DeadLetterTopic} can forge those. To allow only one origin, name it.",
+                    + $"A Kafka producer with access to {w.DeadLetterTopic} can forge them. To allow only one origin, name it.",
             PlanWarning.ProducerFenced(var open) =>
                 $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} "
                     + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",
