@@ -97,6 +97,13 @@ public sealed class RabbitImageTests : IDisposable
     }
 
     [Fact]
+    public void The_key_file_becomes_a_setting_of_the_TLS_listener()
+    {
+        var config = Load(out _, Image, Write("rabbitmq.conf", "listeners.ssl.1=1\nssl_options.certfile=a\nssl_options.keyfile=b"))!;
+        Assert.Equal("b", config.OfListeners["listener.name.ssl.logcluster.ssl.key.location"].Value);
+    }
+
+    [Fact]
     public void The_data_of_RabbitMQ_stops_the_start()
     {
         Directory.CreateDirectory($"{_directory}/mnesia/rabbit@host");

@@ -33,7 +33,7 @@ public static class PointHistory
             );
         }
 
-        return rows;
+        return rows is [] && backupId.Length > 0 ? throw new InvalidDataException($"{repository} has no backup {backupId}") : rows;
     }
 
     /// <summary>Returns sentences that name the last good restore point before each of the most recent losses.</summary>

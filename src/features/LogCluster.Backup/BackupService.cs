@@ -157,6 +157,8 @@ public sealed class BackupService
         var given = settings
             .Where(setting => setting.Value is not ("" or "-1"))
             .Concat(patterns.Where(setting => setting.Value is not null));
+        if (request.Address.Length > 0 && _node.Config.BackupInitialized is { Length: > 0 })
+            await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.InitializedKey, ""));
         _status.SinceMs = _node.Time.MonotonicMs();
         await _node.ConfigureAsync([ConfigResource.AllBrokers], given.Select(setting => (BackupKeys.Prefix + setting.Key, setting.Value)));
         return repository;

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;

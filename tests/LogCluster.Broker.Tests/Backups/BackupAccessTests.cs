@@ -196,9 +196,19 @@ public sealed class BackupAccessTests
         });
     }
 
-    private static TestCluster WithTenants()
+    [Fact]
+    public void Requested_users_that_a_backup_without_a_key_lacks_are_a_difference()
     {
-        var cluster = WithBackup(1, [.. Open, ("logcluster.backup.key", Key)]);
+        using var source = WithTenants(key: "");
+        using var target = source.Successor(1, Open);
+        var request = Everything();
+        request.WithUsers = 1;
+        target.Run(async () => ExpectSentence((await target.RestoreAsync(request)).Differences, "lacks 2 users"));
+    }
+
+    private static TestCluster WithTenants(string key = Key)
+    {
+        var cluster = WithBackup(1, [.. Open, ("logcluster.backup.key", key)]);
         cluster.Run(1, async connection =>
         {
             foreach (var name in new[] { "shop", "shopping" })

@@ -108,6 +108,44 @@ public sealed class BackupRoundTests
     }
 
     [Fact]
+    public void An_unmounted_directory_pauses_the_backup_until_the_operator_starts_over()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.url", ""));
+        var disk = cluster.Machine(1).Disk;
+        disk.CreateDirectory("/volume");
+        cluster.Run(async () =>
+        {
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = "/volume" });
+            await cluster.BackUpAsync();
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+        });
+        Assert.Contains("logcluster.backup.initialized", cluster.Image.ConfigsOf(ConfigResource.AllBrokers).Keys, StringComparer.Ordinal);
+        cluster.Stop(1);
+        disk.Rename("/volume", "/unmounted");
+        disk.CreateDirectory("/volume");
+        cluster.Start(1);
+        cluster.Run(async () =>
+        {
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.Contains("mount its volume", (await cluster.StatusAsync()).Problem, StringComparison.Ordinal);
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = "/volume" });
+            await cluster.BackUpAsync();
+        });
+    }
+
+    [Fact]
+    public void Patterns_that_select_no_topic_are_a_problem()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.topics.include", "t.*"));
+        cluster.Run(async () =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.BackUpAsync();
+            Assert.Contains("select no topic", (await cluster.StatusAsync()).Problem, StringComparison.Ordinal);
+        });
+    }
+
+    [Fact]
     public void Old_points_go_with_the_records_that_only_they_need()
     {
         using var cluster = WithBackup(1, ("logcluster.backup.lag.ms", "4000"), ("logcluster.backup.retention.ms", "20000"));

@@ -190,6 +190,52 @@ public sealed class RestoreComparisonTests
         target.Run(1, connection => connection.ExpectRefusalAsync(Everything(), "needs about 9 MB"));
     }
 
+    [Theory]
+    [InlineData(true, "is missing")]
+    [InlineData(false, "is skipped")]
+    public void Falling_back_from_a_damaged_restore_point_is_a_difference(bool isMissing, string words)
+    {
+        using var cluster = WithRecords();
+        cluster.Run(1, async connection =>
+        {
+            var last = cluster.KeysWith("/points/")[^1];
+            await connection.DeleteTopicAsync(Name);
+            await cluster.BackUpAsync();
+            if (isMissing)
+                cluster.Bucket.Objects.Remove(last);
+            else
+                cluster.Bucket.Objects[last] = cluster.Bucket.Objects[last][..^5];
+            ExpectSentence((await cluster.RestoreAsync(TopicNamed(Name))).Differences, words);
+            await cluster.OperateAsync(BackupAction.Start, new() { RetentionMs = 30 * TimeSpan.MillisecondsPerDay });
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.True(!isMissing || (await cluster.StatusAsync()).MissingCount == 1);
+        });
+    }
+
+    [Fact]
+    public void New_records_do_not_hide_that_a_topic_came_from_an_earlier_restore_point()
+    {
+        using var source = WithRecords();
+        var earlier = Everything();
+        source.Run(async () =>
+        {
+            earlier.AtMs = await source.BackUpAsync();
+            await source.FillAsync(9, 12);
+            await source.BackUpAsync();
+        });
+        using var target = source.Successor(1, ("logcluster.backup.url", ""));
+        target.Run(1, async connection =>
+        {
+            await target.RestoreAsync(earlier);
+            await target.ReleaseAsync();
+            await target.FillAsync(20, 30);
+            await connection.TrimAsync(5);
+            var report = await target.RestoreAsync(Everything());
+            ExpectSentence(report.Differences, "earlier restore point");
+            ExpectSentence(report.Notes, "oldest saved records");
+        });
+    }
+
     /// <summary>Returns a cluster whose backup has three packs of three records.</summary>
     private static TestCluster WithRecords()
     {

@@ -44,7 +44,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Backups/BackupAccessTests.cs", ["logcluster.backup.key"]),
         (
             "LogCluster.Broker.Tests/Backups/BackupRoundTests.cs",
-            ["logcluster.backup.id", "logcluster.backup.lag.ms", "logcluster.backup.retention.ms"]
+            ["logcluster.backup.id", "logcluster.backup.initialized", "logcluster.backup.lag.ms", "logcluster.backup.retention.ms"]
         ),
         (
             "LogCluster.Broker.Tests/Backups/TopicRestoreTests.cs",
@@ -113,6 +113,8 @@ public sealed class KeyEffectTests
         ),
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
+        ("LogCluster.Broker.Tests/Amqp/RabbitAdministrationTests.cs", ["amqp.administrator.manages.cluster", "amqp.consumer.timeout.ms"]),
+        ("LogCluster.Server.Tests/RabbitImageTests.cs", ["logcluster.ssl.key.location"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),
         ("LogCluster.Broker.Tests/Amqp/PermissionTests.cs", ["amqp.virtual.host.notes"]),
         ("LogCluster.Broker.Tests/Amqp/QuorumQueueTests.cs", ["amqp.quorum.queue.behavior", "amqp.quorum.virtual.hosts"]),

@@ -197,6 +197,8 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         );
         if (userCount > 0 && !plan.Point.Credentials.IsEmpty)
             yield return $"The cluster lacks the credentials of {Plural.Of(userCount, "user")}, which require the key. {Remedy}";
+        else if (userCount > 0 && plan.Request.WithUsers == 1)
+            yield return $"The cluster lacks {Plural.Of(userCount, "user")}, because a backup without a key contains no credentials.";
         var (saved, acls) = (SavedGrants(image.Credentials), image.Acls.ById.Values.ToHashSet());
         var entries = saved.SelectMany(CatalogEntry.In).Where(entry => !image.Acls.Catalog.Reflects(entry)).ToLookup(IsSuperseded);
         foreach (var key in entries[true].Select(entry => entry.Key).Where(key => key.Kind != CatalogKind.User))

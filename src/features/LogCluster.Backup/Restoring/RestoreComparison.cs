@@ -18,6 +18,9 @@ internal sealed class RestoreComparison(BackupContext node, StepSender steps, Re
             .Select(topic => (topic.Saved, topic.Name))
             .Concat(plan.PresentTopics)
             .ForEachAsync(StepSender.StepsAtOnce, one => CompareRecordsAsync(one.Saved, one.Name, image));
+        await CompareEarlierRestoresAsync(image);
+        if (plan.PresentQueues.Count > 0)
+            plan.AddNotes("Existing queues are unchanged. To recover purged or acknowledged messages, restore a queue with --as.");
         var offsets = (await steps.ReadGroupOffsetsAsync(image)).Select(one => (one.Group, one.Topic, one.Partition)).ToHashSet();
         plan.AddDifferences(restored.SelectMany(topic => FindMissingOffsets(topic.Positions, topic.Name)));
         var saved = plan.Point.Positions.ToLookup(position => position.Topic, StringComparer.Ordinal);
@@ -39,6 +42,27 @@ internal sealed class RestoreComparison(BackupContext node, StepSender steps, Re
             select $"The group {position.Group} lacks its committed offsets for {topic}.";
     }
 
+    /// <summary>Checks the topics that came from another restore point, whose end offsets new records may have advanced since.</summary>
+    private async Task CompareEarlierRestoresAsync(MetadataImage image)
+    {
+        var earlier =
+            from topic in plan.PresentTopics
+            let origin = RestoreOrigin.Of(topic.Name, image)
+            where origin is not null && origin.TopicId == topic.Saved.Id && origin.TimeMs < plan.Point.TimeMs
+            group topic by origin.TimeMs;
+        foreach (var topics in earlier)
+        {
+            var used = await plan.Archive.ReadFirstAsync((await plan.Archive.ListPointsAsync()).Where(name => name.TimeMs == topics.Key));
+            plan.AddDifferences(
+                from topic in topics
+                where
+                    used?.Point.Topics.Find(one => one.Id == topic.Saved.Id)?.Partitions.Sum(one => one.EndOffset)
+                    != topic.Saved.Partitions.Sum(one => one.EndOffset)
+                select $"The topic {topic.Name} was restored from an earlier restore point. To get the later records, restore it with --as."
+            );
+        }
+    }
+
     private async Task CompareRecordsAsync(SavedTopic saved, string name, MetadataImage image)
     {
         if (image.FindTopic(name) is not { } topic || topic.Partitions.Count < saved.Partitions.Count)
@@ -55,11 +79,13 @@ internal sealed class RestoreComparison(BackupContext node, StepSender steps, Re
             {
                 Name = name,
                 Id = topic.Id,
-                Partitions = [.. led.Select(one => new SavedPartition { Index = one.Index })],
+                Partitions = [.. led.Select(one => new SavedPartition { Index = one.Index, StartOffset = -1 })],
             };
             var result = (await steps.SendAsync(led.Key, RpcCalls.CaptureEndOffsets, new() { Topics = [marks] })).Topics[0];
             if (result.Problem.Length > 0)
                 throw new IOException(result.Problem);
+            if (led.Zip(result.Partitions).Any(pair => Math.Min(pair.Second.StartOffset, pair.First.EndOffset) > pair.First.StartOffset))
+                plan.AddNotes($"The existing topic {name} no longer has its oldest saved records. To recover them, restore it with --as.");
             plan.AddDifferences(
                 from pair in led.Zip(result.Partitions)
                 where pair.Second.EndOffset < pair.First.EndOffset

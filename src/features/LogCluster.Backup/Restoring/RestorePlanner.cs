@@ -37,6 +37,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         (report.BackupId, report.TimeMs) = (archive.Id, selection.Point.TimeMs);
         var plan = new RestorePlan(request, selector.Address, archive, selection, report);
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
+        plan.AddDifferences(selector.Differences);
         planner.Authenticate();
         planner.PlanTopicsAndQueues();
         planner.PlanPositions(await steps.ReadGroupOffsetsAsync(image));

@@ -13,6 +13,9 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
 {
     private List<RestorePointName> _names = [];
 
+    /// <summary>Describes the better restore points that were missing or corrupt.</summary>
+    public List<string> Differences { get; } = [];
+
     public string Address { get; } = request.Address.Length > 0 ? request.Address : node.Address;
 
     /// <summary>The value of <c>restore.source</c>, by which a repeated restore knows its own topics.</summary>
@@ -31,13 +34,20 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
         if (_names.Count == 0)
             throw new InvalidDataException($"{archive.Repository} has no point of this backup yet");
         var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs);
+        var excludedCount = chosen.Point.ExcludedCount;
         while (FindEarlierTime(chosen) is { } timeMs)
+        {
+            var wasDeleted = chosen.Topics.Count == 0;
             chosen = await ReadAsync(archive, timeMs, before: chosen.Stored.Name);
+            if (wasDeleted && !_names.Exists(name => name.TimeMs == timeMs))
+                Differences.Add($"The last restore point before the deletion, {Show(timeMs)}, is missing, so an earlier one is used.");
+        }
+
         var hints = HintsOf(chosen.Deleted.Where(item => !RestoreOrigin.IsRecovered(item, node.Image)), chosen.Losses);
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
             throw new InvalidDataException(string.Join(". ", hints.Prepend($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}")));
         notes.AddRange(hints);
-        if (chosen is { IsWide: true, Point.ExcludedCount: > 0 and var count })
+        if (chosen.IsWide && Math.Max(excludedCount, chosen.Point.ExcludedCount) is > 0 and var count)
             notes.Add($"The --include and --exclude patterns had omitted {Plural.Of(count, "topic")} from this backup.");
         return chosen;
     }
@@ -160,7 +170,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     {
         var damage = new List<string>();
         var found = await archive.ReadFirstAsync(RestorePointName.AtOrBefore(_names.TakeWhile(name => name != before), atMs), damage);
-        notes.AddRange(damage.Select(problem => $"A newer point is skipped: {problem}."));
+        Differences.AddRange(damage.Select(problem => $"A newer point is skipped: {problem}."));
         return new(
             request,
             found ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest point is of {Show(_names[0].TimeMs)}"))

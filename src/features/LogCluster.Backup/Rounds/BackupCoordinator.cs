@@ -95,6 +95,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             _problem = "";
             // Both of the following steps delete data, so the restore point must be in the repository.
             Invariant.Check(ReferenceEquals(epoch.Newest, point) && !epoch.HasEnded);
+            await _writer.MarkInitializedAsync(epoch.Address, epoch.Archive);
             await ReleaseAsync(point);
             Maintenance.StartIfDue(epoch, isStalled: false);
             return (point.CompleteMs == point.TimeMs, point.Topics.Find(topic => topic.Problem.Length > 0)?.Problem ?? "");

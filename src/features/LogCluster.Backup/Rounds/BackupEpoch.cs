@@ -63,6 +63,10 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
         var (address, candidates) = (node.Address, CandidatesOf(node));
         var archive = new BackupArchive(node.Repositories.At(address), node.BackupId);
         var names = await archive.ListPointsAsync(isLong: previous is null);
+        if (names is [] && writer.IsInitialized(address, archive))
+            throw new IOException(
+                $"{address} has lost all restore points; mount its volume, or start over with logctl backup start {address}"
+            );
         var newest = await archive.ReadFirstAsync(Enumerable.Reverse(names));
         var point = newest?.Point ?? new();
         await node.FetchImageAsync();

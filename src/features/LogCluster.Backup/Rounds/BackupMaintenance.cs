@@ -176,10 +176,22 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             .Except(retained.Select(name => name.TimeMs))
             .Any(timeMs => timeMs < newest.Name.TimeMs);
         await collector.SweepAsync(mustWait ? null : adjustHorizon(retention.FindHorizon(names)));
-        MissingCount = collector.MissingCount;
+        MissingCount = collector.MissingCount + CountMissingPoints(retention, names);
         foreach (var topic in newest.Point.Topics)
             ReportDamage(topic, (await collector.FindDamagedAsync(topic)).Contains);
         return collector.Problem;
+    }
+
+    /// <summary>Counts and logs the missing, unexpired restore points that contained the last copy of a deleted topic or queue.</summary>
+    private int CountMissingPoints(PointRetention retention, List<RestorePointName> names)
+    {
+        var point = retention.Newest.Point;
+        var lost = point
+            .Deleted.Where(item => item.TimeMs <= point.TimeMs && point.TimeMs - item.TimeMs < retention.KeepMs)
+            .ExceptBy(names.Select(name => name.TimeMs), item => item.TimeMs)
+            .ToList();
+        lost.ForEach(item => node.Log.LogBackupFailed($"the last restore point of the deleted {item.Name} is missing from the repository"));
+        return lost.Count;
     }
 
     private async Task<List<long>> FindInUseAsync(BackupEpoch epoch)

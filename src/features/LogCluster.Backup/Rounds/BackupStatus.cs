@@ -39,7 +39,10 @@ internal sealed class BackupStatus(BackupContext node, BackupCoordinator coordin
             OldestMs = epoch?.OldestMs ?? -1,
             IsLate = isOn && AgeMs > config.BackupLagMs,
             LacksCredentials = isOn && image.Credentials.Users.Count > 0 && config.BackupKey is not { Length: > 0 },
-            Problem = isOn ? coordinator.Problem : "",
+            Problem =
+                !isOn ? ""
+                : epoch?.Newest is { Topics: [], ExcludedCount: > 0 } ? "the --include and --exclude patterns select no topic"
+                : coordinator.Problem,
             IsDamaged = isOn && coordinator.Maintenance.IsDamaged,
             MissingCount = isOn ? coordinator.Maintenance.MissingCount : 0,
             CoordinatorId = requests.CoordinatorId,

@@ -1,5 +1,6 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Storage.Objects;
 
 namespace LogCluster.Backup.Rounds;
 
@@ -32,6 +33,14 @@ internal sealed class BackupWriter(BackupContext node)
         )
             await ChangeAsync(ConfigOperation.Subtract, old);
     }
+
+    /// <summary>Records that a directory contains restore points. A bucket needs no such record, because it cannot be unmounted.</summary>
+    public Task MarkInitializedAsync(string address, BackupArchive archive) =>
+        !node.IsFinalized || BucketAddress.Parse(address, "").S3 is not null || IsInitialized(address, archive)
+            ? Task.CompletedTask
+            : node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.InitializedKey, $"{address}/{archive.Id}"));
+
+    public bool IsInitialized(string address, BackupArchive archive) => node.Config.BackupInitialized == $"{address}/{archive.Id}";
 
     private Task ChangeAsync(ConfigOperation operation, List<string> writers) =>
         node.ConfigureAsync([ConfigResource.AllBrokers], operation, (BackupKeys.WritersKey, string.Join(',', writers)));

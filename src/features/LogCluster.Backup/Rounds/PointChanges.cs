@@ -67,8 +67,12 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
 
     private List<DeletedItem> FindDeleted()
     {
-        var topics = previous.Topics.ExceptBy(next.Topics.Select(topic => topic.Id), topic => topic.Id);
-        var queues = _before.Queues.ExceptBy(_after.Queues.Select(queue => queue.Id), queue => queue.Id);
+        // Clients delete auto-delete queues routinely, which must not pin restore points.
+        var temporary = _before.Queues.Where(queue => queue is { IsAutoDelete: true, OwnsTopic: true }).Select(queue => queue.TopicId);
+        var topics = previous.Topics.ExceptBy(next.Topics.Select(topic => topic.Id).Concat(temporary), topic => topic.Id);
+        var queues = _before
+            .Queues.Where(queue => !queue.IsAutoDelete)
+            .ExceptBy(_after.Queues.Select(queue => queue.Id), queue => queue.Id);
         return
         [
             .. topics.Select(topic => new DeletedItem

@@ -55,6 +55,9 @@ internal sealed class LogMarks(BackupContext node)
     public Task<CaptureOffsetsResponse> CaptureEndOffsetsAsync(CaptureOffsetsRequest request) => ForEachAsync(request, async (led, saved) =>
         {
             SetEnd(saved, led.Log, await FindHighWatermarkAsync(led));
+            // A restore comparison also requests the log start offset.
+            if (saved.StartOffset < 0)
+                saved.StartOffset = led.Log.LogStartOffset;
             await node.Failpoints.AfterEndMark(led.TopicPartition);
         });
 

@@ -11,6 +11,7 @@ public static class BackupKeys
 {
     public const string Prefix = "logcluster.backup.";
     public const string WritersKey = Prefix + "writers";
+    public const string InitializedKey = Prefix + "initialized";
     public const string OriginKey = "restore.origin";
 
     /// <summary>The keys that only a restore gives a topic.</summary>
@@ -46,6 +47,7 @@ public static class BackupKeys
         OfRestore
             .Append(MetadataImageRecords.BackupIdKey)
             .Append(WritersKey)
+            .Append(InitializedKey)
             .FirstOrDefault(key => old.GetValueOrDefault(key) != values.GetValueOrDefault(key))
             is { } changed
             ? new(ErrorCode.InvalidConfig, $"Only logctl backup and logctl restore change {changed}.")
