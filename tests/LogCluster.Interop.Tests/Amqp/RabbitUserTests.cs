@@ -234,6 +234,12 @@ public sealed class RabbitUserTests : IDisposable
         await Logctl(node, "app:secret", "amqp permissions set app --vhost shop --configure .*").RunAsync();
         await Logctl(node, "app:secret", "queues create parked --vhost shop").RunAsync();
         Assert.Equal(2, (await Logctl(node, "app:secret", "amqp permissions set clerk --vhost shop --read *").TryAsync()).ExitCode);
+        await Logctl(node, "app:secret", "amqp policies set p --pattern ^none --definition dead-letter-exchange=failed").RunAsync();
+        Assert.Contains(
+            "removes dead-letter-exchange=failed",
+            (await Logctl(node, "app:secret", "amqp policies set p --definition max-length=2").TryAsync()).Errors
+        );
+        Assert.Contains("only administrator", (await Logctl(node, "app:secret", "amqp users set app --tags management").TryAsync()).Errors);
         await using var clerk = await ConnectAsync(node, "clerk:third");
         await clerk.PublishAsync("orders", "poison", properties: Claiming("ledger"));
 

@@ -15,6 +15,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
 {
     private const string BindingKey = "properties_key";
     private const string NoLimit = "-1";
+    private const string AdministratorTag = "administrator";
 
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
@@ -48,6 +49,34 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
                 $"Exchange {after["name"]} exists with other properties, which AMQP cannot change. Use a policy, or delete it first."
             );
         return new(before, after);
+    }
+
+    /// <summary>Returns a sentence about an effect of the change that is probably unintended; null without one.</summary>
+    public async Task<string?> FindRiskAsync(AmqpChange change)
+    {
+        foreach (var field in kind.Fields.Where(field => field.Type == AmqpFieldType.Table && change.Before is not null))
+        {
+            var kept = TableOf(field, change.After[field.Name]);
+            if (
+                TableOf(field, change.Before![field.Name])
+                    .Where(pair => !kept.ContainsKey(pair.Key))
+                    .Select(pair => $"{pair.Key}={pair.Value}")
+                    .ToList()
+                is [_, ..] removed
+            )
+                return $"This replaces the whole {field.Name}, and removes {string.Join(", ", removed)}.";
+        }
+
+        if (kind != AmqpKind.Users || HasTag(change.After, AdministratorTag))
+            return null;
+        if (HasTag(change.After, "admin") && !HasTag(change.Before, "admin"))
+            return $"The tag admin grants nothing. Did you mean {AdministratorTag}?";
+        return HasTag(change.Before, AdministratorTag) && (await ListAsync()).Count(user => HasTag(user, AdministratorTag)) == 1
+            ? $"{change.After["name"]} is the only administrator, and would lose that tag."
+            : null;
+
+        static bool HasTag(Values? user, string tag) =>
+            user?["tags"].Split(',', StringSplitOptions.TrimEntries).Contains(tag, StringComparer.Ordinal) == true;
     }
 
     public Task SetAsync(AmqpChange change)

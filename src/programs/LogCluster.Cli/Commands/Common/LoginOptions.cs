@@ -62,7 +62,9 @@ internal sealed class LoginOptions
         password ??=
             mayPrompt && !Console.IsInputRedirected
                 ? NewPassword.ReadHidden($"Password for {user}: ")
-                : throw new WrongCommandLineException($"User {user} needs a password: use --password-file or {PasswordVariable}.");
+                : throw new WrongCommandLineException(
+                    $"--user takes only a name. For the password, use --password-file or {PasswordVariable}."
+                );
         return _login = new(mechanism, user, password);
     }
 

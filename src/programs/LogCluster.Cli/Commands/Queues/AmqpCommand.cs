@@ -1,5 +1,6 @@
 using System.CommandLine;
 using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Cli.Commands.Common;
 
@@ -98,6 +99,8 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
             $"{Path} set {Examples[kind.Id].Keys}{Examples[kind.Id].Properties}"
         );
         command.Aliases.Add("create");
+        var force = new Option<bool>("--force") { Description = "Applies a change that removes settings or the last administrator." };
+        command.Add(force);
         var (read, password) = (AddFields(command, Shown), kind == AmqpKind.Users ? new NewPassword() : null);
         foreach (var option in password is null ? [] : (Option[])[password.FromFile, password.Generated])
             command.Add(option);
@@ -105,6 +108,8 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
         {
             var resources = new AmqpResources(context.Cluster, kind);
             var change = await resources.PlanSetAsync(read(context));
+            if (!context.Get(force) && await resources.FindRiskAsync(change) is { } risk)
+                throw new AdminException($"{risk} To apply the change anyway, add --force.");
             var generates = password is not null && context.Get(password.Generated);
             if (password is not null && !context.IsDryRun && (change.Before is null || generates || context.IsGiven(password.FromFile)))
                 change.After["password"] = password.Read(context);
