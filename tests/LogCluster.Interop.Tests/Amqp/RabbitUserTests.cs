@@ -239,6 +239,7 @@ public sealed class RabbitUserTests : IDisposable
             "removes dead-letter-exchange=failed",
             (await Logctl(node, "app:secret", "amqp policies set p --definition max-length=2").TryAsync()).Errors
         );
+        await Logctl(node, "app:secret", "amqp users set boss --tags management").RunAsync();
         Assert.Contains("only administrator", (await Logctl(node, "app:secret", "amqp users set app --tags management").TryAsync()).Errors);
         await using var clerk = await ConnectAsync(node, "clerk:third");
         await clerk.PublishAsync("orders", "poison", properties: Claiming("ledger"));
