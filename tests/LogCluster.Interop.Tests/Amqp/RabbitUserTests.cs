@@ -26,6 +26,8 @@ public sealed class RabbitUserTests : IDisposable
         }
         """;
 
+    private const string FullPermission = """{"configure":".*","write":".*","read":".*"}""";
+
     private static readonly string[] App = ["RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=secret"];
 
     private readonly string _file = Path.GetTempFileName();
@@ -92,10 +94,12 @@ public sealed class RabbitUserTests : IDisposable
         await using var from = await StartWithDefinitionsAsync();
         await using var to = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=other");
         using var api = new ApiClient(to.ApiPorts[0], "app:other");
+        using var source = new ApiClient(from.ApiPorts[0], "app:secret");
+        await source.ExpectAsync(201, "PUT permissions/shop/app", FullPermission);
         await api.ExpectAsync(201, "PUT users/mover", new { password = "m", tags = "administrator" });
         Assert.Contains("would refuse the messages", (await Migrate("mover:m", to.AmqpPorts[0]).TryAsync()).Errors);
-        Assert.Contains("Cannot open vhost", (await Migrate("app:other", Ports.Free()).TryAsync()).Errors);
         await api.ExpectAsync(201, "PUT vhosts/shop");
+        Assert.Contains("Cannot open vhost", (await Migrate("app:other", Ports.Free()).TryAsync()).Errors);
         await api.ExpectAsync(201, "PUT queues/shop/orders", new { durable = false });
         Assert.Contains("inequivalent arg 'durable'", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
         await api.ExpectAsync(204, "DELETE queues/shop/orders");
@@ -107,7 +111,6 @@ public sealed class RabbitUserTests : IDisposable
         Assert.Equal("^orders$", await api.ReadAsync("permissions/shop/clerk", "read"));
         Assert.DoesNotContain("clerk", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
 
-        using var source = new ApiClient(from.ApiPorts[0], "app:secret");
         await source.ExpectAsync(204, "DELETE users/clerk");
         Assert.Contains("clerk (permissions of shop): only the target", (await Migrate("app:other", to.AmqpPorts[0]).TryAsync()).Errors);
 
@@ -176,6 +179,7 @@ public sealed class RabbitUserTests : IDisposable
         await using var node = await StartWithDefinitionsAsync();
         using (var before = new ApiClient(node.ApiPorts[0], "app:secret"))
         {
+            await before.ExpectAsync(201, "PUT permissions/shop/app", FullPermission);
             await before.ExpectAsync(204, "DELETE queues/shop/orders");
             await before.ExpectAsync(201, "PUT queues/shop/orders", """{"durable":true,"arguments":{"x-message-ttl":600000}}""");
             await before.ExpectAsync(204, "PUT users/clerk", new { password = "rotated" });
