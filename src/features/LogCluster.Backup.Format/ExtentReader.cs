@@ -16,6 +16,9 @@ public sealed class ExtentReader(BackupArchive archive, Uuid topicId, MemoryBudg
     /// <summary>Downloading this many unneeded bytes is cheaper than another request.</summary>
     private static int GapBytesMax => Knob.Of(256 << 10);
 
+    /// <summary>Once set, no further read starts, and the stream ends after the reads in flight.</summary>
+    public bool IsDraining { get; set; }
+
     /// <summary>Streams extents in order. Their bytes are valid until the next one. Throws <see cref="IOException"/>.</summary>
     /// <param name="heldBytes">The bytes that the caller already holds from the budget.</param>
     public async IAsyncEnumerable<LoadedExtent> ReadAsync(IEnumerable<Extent> extents, long heldBytes = 0)
@@ -44,6 +47,8 @@ public sealed class ExtentReader(BackupArchive archive, Uuid topicId, MemoryBudg
                 foreach (var loaded in await loading.Peek().Done)
                     yield return loaded;
                 loading.Dequeue().Buffer.Dispose();
+                if (IsDraining)
+                    wanted.Clear();
             }
         }
         finally

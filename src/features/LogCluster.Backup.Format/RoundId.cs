@@ -6,9 +6,11 @@ namespace LogCluster.Backup.Format;
 /// <param name="Epoch">Higher for each coordinator than for those before it.</param>
 public sealed record RoundId(long Epoch, long Number)
 {
-    /// <summary>Parses the round from an object name; null for a foreign name.</summary>
+    /// <summary>Parses the round from an object name; null for a foreign name, or an epoch that could overflow.</summary>
     public static RoundId? Of(string name) =>
-        name.Split('-') is [var first, var second, _] && NumberOf(first) is { } epoch && NumberOf(second) is { } number
+        name.Split('-') is [var first, var second, _]
+        && NumberOf(first) is < long.MaxValue / 2 and var epoch
+        && NumberOf(second) is { } number
             ? new(epoch, number)
             : null;
 

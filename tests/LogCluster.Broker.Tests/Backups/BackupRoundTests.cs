@@ -146,6 +146,28 @@ public sealed class BackupRoundTests
     }
 
     [Fact]
+    public void A_stop_longer_than_the_retention_and_a_stray_object_delete_no_history()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.lag.ms", "4000"), ("logcluster.backup.retention.ms", "30000"));
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.BackUpAsync();
+            await connection.DeleteTopicAsync(Name);
+            await cluster.BackUpAsync();
+            await cluster.OperateAsync(BackupAction.Stop);
+            cluster.Bucket.Objects[$"backups/{(await cluster.StatusAsync()).BackupId}/points/{long.MaxValue}-1-1"] = [0];
+            await cluster.Delay(TimeSpan.FromMinutes(1));
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await cluster.BackUpAsync();
+            await cluster.Delay(TimeSpan.FromSeconds(8));
+            await cluster.RestoreAsync(TopicNamed(Name));
+            Assert.Equal(ValuesOf(0, 3), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
     public void Old_points_go_with_the_records_that_only_they_need()
     {
         using var cluster = WithBackup(1, ("logcluster.backup.lag.ms", "4000"), ("logcluster.backup.retention.ms", "20000"));

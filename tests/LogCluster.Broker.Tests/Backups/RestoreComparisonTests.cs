@@ -5,6 +5,7 @@ using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -234,6 +235,22 @@ public sealed class RestoreComparisonTests
             ExpectSentence(report.Differences, "earlier restore point");
             ExpectSentence(report.Notes, "oldest saved records");
         });
+    }
+
+    [Fact]
+    public void A_restore_from_a_slow_store_downloads_each_pack_once()
+    {
+        using var cluster = WithRecords();
+        var readCount = 0;
+        cluster.Bucket.Faults = (key, isChange) =>
+        {
+            if (isChange || !key.EndsWith(".pack", StringComparison.Ordinal))
+                return BucketFault.None;
+            readCount++;
+            return BucketFault.IsSlow;
+        };
+        cluster.Run(() => cluster.RestoreAsync(TopicNamed(Name, "copy")));
+        Assert.Equal(3, readCount);
     }
 
     /// <summary>Returns a cluster whose backup has three packs of three records.</summary>

@@ -74,6 +74,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             else
             {
                 _epoch?.HasEnded = true;
+                _epoch?.WasStopped |= node.Address.Length == 0;
                 _problem = "";
             }
 

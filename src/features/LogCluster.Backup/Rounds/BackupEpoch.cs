@@ -49,6 +49,9 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
 
     public bool HasEnded { get; set; }
 
+    /// <summary>Whether the operator has stopped the backup since. That time must not age the restore points.</summary>
+    public bool WasStopped { get; set; }
+
     private RoundId OldestRound { get; set; } = new(0, 0);
 
     /// <summary>
@@ -92,7 +95,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
         var epoch = new BackupEpoch(node, writer, address, archive, Math.Max(node.Image.NextOffset * EpochsPerOffset, lastNumber + 1))
         {
             _head =
-                previous?.Archive.Id == archive.Id && previous._head.Name == newest?.Name
+                previous?.Archive.Id == archive.Id && previous._head.Name == newest?.Name && !previous.WasStopped
                     ? previous._head
                     : new(newest?.Name, point, node.Time.MonotonicMs() - gapMs),
             _candidates = candidates,

@@ -46,8 +46,8 @@ internal sealed class ExtentRestorer(BackupContext node)
                 log.Append(extent, batches);
             else
                 break;
-            if (node.Time.GetElapsedTime(startedAt) > StepTimeMax)
-                break;
+            // On a slow link all reads complete late. Discarding them would repeat the same downloads in every step.
+            reader.IsDraining = node.Time.GetElapsedTime(startedAt) > StepTimeMax;
         }
 
         // The followers have fetched the previous step during this download.
