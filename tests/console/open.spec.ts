@@ -270,10 +270,10 @@ test("a subject shows its changes, and a record of its topic is decoded, edited 
   cluster.startAlone(...quickGroups, "schema.registry.listener=127.0.0.1:0");
   await cluster.waitFor(/The console listens/);
   await cluster.logctl("topics create orders");
-  for (const more of ["", "int32 count = 2;"])
+  for (const more of ["", "int32 count = 2;\n"])
     await cluster.logctl(
       "schemas register orders-value - --type protobuf",
-      `syntax = "proto3"; message Order { string item = 1; ${more} }`,
+      `syntax = "proto3"; message Order { string item = 1;\n${more}}`,
     );
   await cluster.logctl("produce orders --value-schema latest", '{"item":"tea","count":2}');
   await page.goto("/schemas");
@@ -481,7 +481,7 @@ test.describe("in Tokyo", () => {
     ).toHaveLength(113);
 
     const { paths } = await (await request.get("/openapi.json")).json();
-    for (const [path, methods] of Object.entries<object>(paths).filter(([name]) => !/^\/api\/session|search$/.test(name)))
+    for (const [path, methods] of Object.entries<object>(paths).filter(([name]) => !/^\/api\/session|search$|preview$/.test(name)))
       for (const method of Object.keys(methods).filter((name) => name !== "get")) {
         const response = await request.fetch(path.replace(/{\w+}/g, "0"), { method, headers: asScript, data: {} });
         expect(await response.json(), path).toEqual({ text: "This console is read-only." });

@@ -180,6 +180,7 @@ public sealed class OfflineStateTests
             .Replace("{topic}", area == "dead-letters" ? Letters : "orders", StringComparison.Ordinal)
             .Replace("{partition}/{offset}", "0/0", StringComparison.Ordinal)
             .Replace("{broker}", "1", StringComparison.Ordinal)
+            .Replace("{kind}", "vhosts", StringComparison.Ordinal)
             .Replace("{name}", "orders.delayed", StringComparison.Ordinal);
         var name =
             area == "users" ? "alice"

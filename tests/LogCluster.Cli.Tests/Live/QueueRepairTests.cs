@@ -76,7 +76,10 @@ public sealed class QueueRepairTests
         await logctl.LinesAsync("queues create parked --bind amq.fanout");
         await logctl.LinesAsync("queues create mails --config x-dead-letter-exchange=amq.fanout");
         await logctl.LinesAsync("queues create pay --config x-dead-letter-exchange=amq.direct");
-        await logctl.LinesAsync("queues publish parked --header __dlq.errors.topic=mails-queue", "a\nb\nc");
+        await logctl.LinesAsync("queues publish mails", "a\nb\nc");
+        for (var offset = 0; offset < 3; offset++)
+            await logctl.LinesAsync($"queues skip mails --offset {offset} --execute");
+        await logctl.UntilAsync("3", "queues describe parked", "ready");
         await logctl.LinesAsync("queues skip parked --offset 1 --execute");
         Assert.Equal(["2"], await logctl.ColumnsAsync("deadletters redrive parked", "records"));
         Assert.Contains("writes to mails-queue with your rights", (await logctl.RunAsync("queues redrive parked")).Succeeded().Errors);

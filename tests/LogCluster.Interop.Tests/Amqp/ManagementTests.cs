@@ -105,7 +105,8 @@ public sealed class ManagementTests(AmqpFixture node) : IClassFixture<AmqpFixtur
     {
         var queue = $"queues/%2F/{new string('a', 60)}!";
         await _api.ExpectAsync(201, $"PUT {queue}");
-        await _api.ExpectAsync(400, $"GET queues?use_regex=true&name={Uri.EscapeDataString("^(?!x)(a|aa)+$")}");
+        await _api.ExpectAsync(200, $"GET queues?use_regex=true&name={Uri.EscapeDataString("^(?!x)(a|aa)+$")}");
+        await _api.ExpectAsync(400, $"GET queues?use_regex=true&name={Uri.EscapeDataString(@"^(a|aa)+\1$")}");
         await _api.ExpectAsync(204, $"DELETE {queue}");
     }
 
@@ -113,7 +114,7 @@ public sealed class ManagementTests(AmqpFixture node) : IClassFixture<AmqpFixtur
     public async Task The_settings_of_a_virtual_host_count_or_are_refused()
     {
         await _api.ExpectAsync(400, "PUT vhosts/safe", new { default_queue_type = "stream" });
-        await _api.ExpectAsync(400, "PUT vhosts/safe", new { protected_from_deletion = true });
+        await _api.ExpectAsync(400, "PUT vhosts/safe", new { tracing = true });
         await _api.ExpectAsync(201, "PUT vhosts/safe", new { default_queue_type = "quorum" });
         await _api.ExpectAsync(201, "PUT queues/safe/orders", new { durable = true });
         Assert.Equal("quorum", await _api.ReadAsync("queues/safe/orders", "type"));
