@@ -83,7 +83,7 @@ public sealed class DevTests : IDisposable
             $"export RABBITMQ_DEFAULT_USER=app RABBITMQ_DEFAULT_PASS=secret; logcluster dev --port {port}"
         );
         await dev.ExpectAsync("amqp://USER:PASSWORD@localhost");
-        await dev.ExpectAsync("sasl.mechanism=SCRAM-SHA-512");
+        await dev.ExpectAsync("--user USER queues list");
         dev.PressControlC();
         Assert.Equal(0, await dev.EndAsync());
     }
