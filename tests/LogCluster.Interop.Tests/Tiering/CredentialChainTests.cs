@@ -104,7 +104,10 @@ public sealed class CredentialChainTests : IDisposable
         await using var node = await StartAsync(variables);
         var (_, output, _) = await Wait.ForAsync(
             () => new Tool(Executables.Logctl, "-b", node.Bootstrap, "health").TryAsync(),
-            health => health.ExitCode == 1 && health.Output.Contains("the AWS credentials for s3://segments", StringComparison.Ordinal)
+            health =>
+                health.ExitCode == 1
+                && health.Output.Contains("the AWS credentials for s3://segments", StringComparison.Ordinal)
+                && !health.Output.Contains("does not respond", StringComparison.Ordinal)
         );
         Assert.Contains(cause, output, StringComparison.Ordinal);
     }
