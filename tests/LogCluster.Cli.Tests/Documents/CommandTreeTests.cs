@@ -39,6 +39,14 @@ public sealed partial class CommandTreeTests
         ("exchanges create", "new --bind old"),
         ("exchanges bind", "old.delayed other"),
         ("exchanges unbind", "old.delayed old"),
+        ("amqp vhosts create", "new"),
+        ("amqp users create", "new --generate"),
+        ("amqp permissions create", "app --read new"),
+        ("amqp topic-permissions create", "app new"),
+        ("amqp exchanges create", "new"),
+        ("amqp bindings create", "amq.direct amq.topic --destination-type exchange"),
+        ("amqp policies create", "new --pattern new --definition max-length=1"),
+        ("amqp operator-policies create", "new --pattern new --definition max-length=1"),
         ("schemas register", "old-value order.avsc"),
         ("schemas level", "--set FULL"),
         ("cluster forget", "2"),
@@ -60,6 +68,9 @@ public sealed partial class CommandTreeTests
         ("context set", "third localhost"),
         ("context delete", "first"),
     ];
+
+    private static IEnumerable<(string Name, string Arguments)> AmqpChanges =>
+        ImmediateChanges.Where(change => change.Name.StartsWith("amqp ", StringComparison.Ordinal));
 
     [Fact]
     public void A_short_option_has_one_meaning()
@@ -108,7 +119,12 @@ public sealed partial class CommandTreeTests
         var before = await StateAsync();
         Assert.Contains(before, line => line.Contains("secret", StringComparison.Ordinal));
 
-        foreach (var (name, arguments) in ImmediateChanges.Append(("partitions elect-leader", "old")).Append(("topics delete", "old")))
+        foreach (
+            var (name, arguments) in ImmediateChanges
+                .Except(AmqpChanges)
+                .Append(("partitions elect-leader", "old"))
+                .Append(("topics delete", "old"))
+        )
         {
             var result = (await logctl.RunAsync($"{name} {arguments} --dry-run", "input")).Failed(0, "Nothing was changed.");
             Assert.True((result.Output + result.Errors).Count('\n') > 1, $"{name} shows no preview");
@@ -126,6 +142,20 @@ public sealed partial class CommandTreeTests
                 .. Directory.GetFileSystemEntries(directory.Path).Order(StringComparer.Ordinal),
                 await File.ReadAllTextAsync(contexts),
             ];
+    }
+
+    [Fact]
+    public async Task A_dry_run_changes_no_AMQP_resource()
+    {
+        await using var node = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=secret");
+        var logctl = new Logctl(node.Nodes[0].Bootstrap).With("LOGCLUSTER_USER", "app").With("LOGCLUSTER_PASSWORD", "secret");
+        foreach (var (name, arguments) in AmqpChanges)
+        {
+            var list = name.Replace("create", "list", StringComparison.Ordinal);
+            var before = await logctl.LinesAsync(list);
+            (await logctl.RunAsync($"{name} {arguments} --dry-run")).Failed(0, "Nothing was changed.");
+            Assert.Equal(before, await logctl.LinesAsync(list));
+        }
     }
 
     private static bool Has(string help, string option) => help.Contains($"\n  {option} ", StringComparison.Ordinal);
