@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using LogCluster.Core.Buffers;
 
 namespace LogCluster.Core.Wire;
 
@@ -13,6 +14,7 @@ public sealed class WireWriter : IDisposable
     private byte[] _buffer;
     private int _position;
     private long _regionBytes;
+    private int _bodyBytes;
     private List<(int At, IByteRegion Region)>? _regions;
 
     public WireWriter(int capacityBytes = 512) => _buffer = BytePool.Rent(capacityBytes);
@@ -22,6 +24,12 @@ public sealed class WireWriter : IDisposable
 
     /// <summary>Bytes in memory and in regions.</summary>
     public long TotalLength => _position + _regionBytes;
+
+    /// <summary>The memory that the frame occupies until it is sent: its own bytes, and the bodies that it references.</summary>
+    public int MemoryBytes => _position + _bodyBytes;
+
+    /// <summary>Smaller parts of a body are copied, which costs less than a separate system call.</summary>
+    private static int BodyRegionBytesMin => Knob.Of(16 << 10);
 
     public ReadOnlyMemory<byte> WrittenMemory => _buffer.AsMemory(0, _position);
 
@@ -143,6 +151,47 @@ public sealed class WireWriter : IDisposable
 
     public void WriteRaw(ReadOnlySpan<byte> bytes) => bytes.CopyTo(Reserve(bytes.Length));
 
+    /// <summary>
+    /// Writes a message body, or a part of it. Memory from a <see cref="BodyPool"/> becomes a region instead of being copied, so calculate
+    /// frame sizes from <see cref="TotalLength"/>. The caller may release its lease immediately.
+    /// </summary>
+    public void WriteBody(ReadOnlyMemory<byte> bytes)
+    {
+        if (!BodyPool.IsPooled(bytes) || bytes.Length < BodyRegionBytesMin)
+        {
+            WriteRaw(bytes.Span);
+            return;
+        }
+
+        WriteRecordBytes(new(new BodyRegion(bytes)));
+        _bodyBytes += bytes.Length;
+    }
+
+    /// <summary>Fills the destination with the frame's bytes from this offset on, including its regions.</summary>
+    public void CopyTo(int offset, Span<byte> destination)
+    {
+        var position = 0;
+        foreach (var (at, region) in Regions)
+        {
+            var part = NextPart(at - position, ref destination, out var start);
+            WrittenSpan.Slice(position + start, part.Length).CopyTo(part);
+            part = NextPart(region.Length, ref destination, out start);
+            region.CopyTo(start, part);
+            position = at;
+        }
+
+        WrittenSpan.Slice(position + offset, destination.Length).CopyTo(destination);
+
+        Span<byte> NextPart(int sourceBytes, scoped ref Span<byte> rest, out int sourceStart)
+        {
+            sourceStart = Math.Min(offset, sourceBytes);
+            offset -= sourceStart;
+            var next = rest[..Math.Min(rest.Length, sourceBytes - sourceStart)];
+            rest = rest[next.Length..];
+            return next;
+        }
+    }
+
     public void WriteBytes(ReadOnlySpan<byte> bytes)
     {
         WriteInt32(bytes.Length);
@@ -241,6 +290,6 @@ public sealed class WireWriter : IDisposable
         _regions = null;
         BytePool.Return(_buffer);
         _buffer = [];
-        _position = 0;
+        _position = _bodyBytes = 0;
     }
 }

@@ -1,0 +1,163 @@
+using System.Buffers;
+using System.Numerics;
+using System.Runtime.InteropServices;
+
+namespace LogCluster.Core.Buffers;
+
+/// <summary>
+/// Provides reference-counted memory for large message bodies, so that they cause no garbage collections (decision 0035). Small bodies get
+/// ordinary arrays, for which <see cref="Retain"/> and <see cref="Release"/> do nothing. Holders charge their own budgets. Thread-safe.
+/// <para>
+/// Each holder has its own <i>lease</i>, which all slices of its memory share. Access through a released lease throws
+/// <see cref="ObjectDisposedException"/>, and a second release does nothing. A lease that is never released is garbage collected. Only
+/// spans are unchecked, so never use a span after releasing the lease that it came from.
+/// </para>
+/// </summary>
+/// <param name="idleBytesMax">The most memory that the pool retains for reuse.</param>
+public sealed class BodyPool(long idleBytesMax)
+{
+    /// <summary>The number of array sizes between two powers of two.</summary>
+    private const int SizeSteps = 8;
+
+    /// <summary>Bounds the search for an idle array.</summary>
+    private const int IdleCountMax = 1_024;
+
+    /// <summary>The idle arrays in order of their return, each with the number of trims before that.</summary>
+    private readonly List<(byte[] Array, long TrimCount)> _idle = [];
+    private long _idleBytes;
+    private long _trimCount;
+    private long _leasedBytes;
+
+    /// <summary>The smallest pooled size. Smaller arrays stay off the large object heap, and are cheap to collect.</summary>
+    public int PooledBytesMin { get; } = Knob.Of(64 << 10);
+
+    /// <summary>The total size of the arrays that have unreleased leases.</summary>
+    public long LeasedBytes => Volatile.Read(ref _leasedBytes);
+
+    public static bool IsPooled(ReadOnlyMemory<byte> bytes) => MemoryMarshal.TryGetMemoryManager<byte, Lease>(bytes, out _);
+
+    /// <summary>Returns the same bytes under a new lease, which the caller must release.</summary>
+    public static ReadOnlyMemory<byte> Retain(ReadOnlyMemory<byte> bytes) =>
+        MemoryMarshal.TryGetMemoryManager<byte, Lease>(bytes, out var lease, out var start, out var length)
+            ? lease.Share().Memory.Slice(start, length)
+            : bytes;
+
+    /// <summary>Releases the lease that these bytes belong to. The last release returns the array to its pool.</summary>
+    public static void Release(ReadOnlyMemory<byte> bytes)
+    {
+        if (MemoryMarshal.TryGetMemoryManager<byte, Lease>(bytes, out var lease))
+            ((IDisposable)lease).Dispose();
+    }
+
+    /// <summary>Returns memory that the caller must release. It may contain another message, so overwrite all that you expose.</summary>
+    public Memory<byte> Rent(int bytes)
+    {
+        if (bytes < PooledBytesMin)
+            return new byte[bytes];
+        var step = Math.Max(1, (1 << BitOperations.Log2((uint)bytes)) / SizeSteps);
+        var array = TakeIdle(bytes) ?? GC.AllocateUninitializedArray<byte>(checked(bytes + step - 1) / step * step);
+        Interlocked.Add(ref _leasedBytes, array.Length);
+        return new Lease(new(this, array)).Memory[..bytes];
+    }
+
+    /// <summary>Returns a copy that the caller must release.</summary>
+    public ReadOnlyMemory<byte> Copy(ReadOnlySpan<byte> bytes)
+    {
+        var copy = Rent(bytes.Length);
+        bytes.CopyTo(copy.Span);
+        return copy;
+    }
+
+    /// <summary>Drops the arrays that have been idle since the previous call.</summary>
+    public void Trim()
+    {
+        lock (_idle)
+        {
+            while (_idle.Count > 0 && _idle[0].TrimCount < _trimCount)
+                RemoveIdle(0);
+            _trimCount++;
+        }
+    }
+
+    /// <summary>Removes the most recently used array that is at most half again as large. Budgets do not count that excess.</summary>
+    private byte[]? TakeIdle(int bytes)
+    {
+        lock (_idle)
+        {
+            for (var i = _idle.Count - 1; i >= 0; i--)
+            {
+                if (_idle[i].Array.Length - bytes is >= 0 and var excess && excess <= bytes / 2)
+                    return RemoveIdle(i);
+            }
+
+            return null;
+        }
+    }
+
+    private byte[] RemoveIdle(int index)
+    {
+        var array = _idle[index].Array;
+        _idle.RemoveAt(index);
+        _idleBytes -= array.Length;
+        return array;
+    }
+
+    private void Return(byte[] array)
+    {
+        BytePool.OnLoanEnded(array);
+        Interlocked.Add(ref _leasedBytes, -array.Length);
+        lock (_idle)
+        {
+            _idle.Add((array, _trimCount));
+            _idleBytes += array.Length;
+            while (_idleBytes > idleBytesMax || _idle.Count > IdleCountMax)
+                RemoveIdle(0);
+        }
+    }
+
+    /// <summary>One use of an array. Rentals and leases are never reused, so a stale reference cannot reach the next message.</summary>
+    private sealed class Rental(BodyPool pool, byte[] array)
+    {
+        private int _leaseCount = 1;
+
+        public byte[] Array => array;
+
+        public void AddLease()
+        {
+            int count;
+            do
+            {
+                count = Volatile.Read(ref _leaseCount);
+                ObjectDisposedException.ThrowIf(count == 0, this);
+            } while (Interlocked.CompareExchange(ref _leaseCount, count + 1, count) != count);
+        }
+
+        public void RemoveLease()
+        {
+            if (Interlocked.Decrement(ref _leaseCount) == 0)
+                pool.Return(array);
+        }
+    }
+
+    private sealed class Lease(Rental rental) : MemoryManager<byte>
+    {
+        private Rental? _rental = rental;
+
+        private Rental Current => Volatile.Read(ref _rental) ?? throw new ObjectDisposedException("message body");
+
+        public Lease Share()
+        {
+            var current = Current;
+            current.AddLease();
+            return new(current);
+        }
+
+        public override Span<byte> GetSpan() => Current.Array;
+
+        public override MemoryHandle Pin(int elementIndex = 0) => Current.Array.AsMemory(elementIndex).Pin();
+
+        public override void Unpin() { }
+
+        protected override void Dispose(bool disposing) => Interlocked.Exchange(ref _rental, null)?.RemoveLease();
+    }
+}
