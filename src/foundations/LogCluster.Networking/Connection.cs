@@ -434,7 +434,7 @@ public sealed partial class Connection : IDisposable
     {
         if (await response is not { } frame)
             return null;
-        Interlocked.Add(ref _unsentBytes, frame.Position);
+        Interlocked.Add(ref _unsentBytes, frame.MemoryBytes);
         try
         {
             await previous;
@@ -447,12 +447,12 @@ public sealed partial class Connection : IDisposable
         try
         {
             var budget = _responseBudget;
-            await budget.AcquireAsync(frame.Position, cancellation: _closing.Token);
-            return new Response(frame, frame.Position, budget);
+            await budget.AcquireAsync(frame.MemoryBytes, cancellation: _closing.Token);
+            return new Response(frame, frame.MemoryBytes, budget);
         }
         catch (OperationCanceledException)
         {
-            Interlocked.Add(ref _unsentBytes, -frame.Position);
+            Interlocked.Add(ref _unsentBytes, -frame.MemoryBytes);
             frame.Dispose();
             return null;
         }

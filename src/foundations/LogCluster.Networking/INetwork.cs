@@ -20,6 +20,16 @@ public interface INetwork : IDialer
     /// <summary>Runs work where the connections of this network run. Without an event loop that is the caller's context.</summary>
     SynchronizationContext LoopContext => SynchronizationContext.Current ?? new();
 
+    /// <summary>
+    /// Runs a synchronous step of several milliseconds on another thread, so that it does not block the event loop. Tasks that the step
+    /// starts continue on the caller's context, which must allow concurrency. A network without an event loop only yields first.
+    /// </summary>
+    async Task<T> OffloadAsync<T>(Func<T> step)
+    {
+        await Task.Yield();
+        return step();
+    }
+
     /// <summary>Listens on an address. Throws <see cref="IOException"/> with a plain sentence if it is not available.</summary>
     IFrameListener Listen(PeerAddress address);
 

@@ -76,6 +76,36 @@ public sealed class TcpFramesTests
         Assert.Equal(4 + 4 + 1_000 + 4 + 1_000, await socket.ReceiveAsync(received));
     }
 
+    [Fact]
+    public async Task A_pooled_body_arrives_unchanged_and_is_released()
+    {
+        var (pool, bytes) = (new BodyPool(idleBytesMax: 0), Bytes(5_000_000));
+        await using var server = new TestServer();
+        using var channel = await server.ConnectAsync();
+        var (frame, body) = (Frame.Begin(), pool.Copy(bytes));
+        foreach (var part in new[] { ..100_000, 100_000..100_008, 100_008.. })
+            frame.WriteBody(body[part]);
+        BodyPool.Release(body);
+        await channel.SendAsync(frame);
+        using var received = await channel.ReceiveAsync();
+        Assert.Equal(bytes, received!.Span.ToArray());
+        Assert.Equal(0, pool.LeasedBytes);
+    }
+
+    [Fact]
+    public async Task An_offloaded_step_uses_another_thread_with_the_context_of_its_caller()
+    {
+        var network = new TcpNetwork(new());
+        await network.RunOnLoopAsync(async () =>
+        {
+            var caller = Environment.CurrentManagedThreadId;
+            var (thread, context) = await network.OffloadAsync(() => (Environment.CurrentManagedThreadId, SynchronizationContext.Current));
+            Assert.NotEqual(caller, thread);
+            Assert.Same(SynchronizationContext.Current, context);
+            await Assert.ThrowsAsync<IOException>(() => network.OffloadAsync<int>(() => throw new IOException()));
+        });
+    }
+
     private static MemoryRegion Region(byte[] bytes, bool inFile) => inFile ? new FileRegion(bytes) : new MemoryRegion(bytes);
 
     [Theory]

@@ -10,6 +10,9 @@ namespace LogCluster.Networking.Tcp;
 /// </summary>
 internal sealed class EventLoop : SynchronizationContext
 {
+    /// <summary>The bytes after which a connection yields, in each direction. Copying them takes less than one poll interval.</summary>
+    public const int BytesPerTurnMax = 512 << 10;
+
     /// <summary>
     /// The time between two checks of the supervisor while one thread keeps up. More checks would cost a twentieth of the CPU of small
     /// batches.
@@ -53,6 +56,9 @@ internal sealed class EventLoop : SynchronizationContext
     private readonly Sleepers _spareThreads = new();
     private readonly Sleepers _supervisor = new();
     private readonly ThreadStates _threads = new();
+
+    /// <summary>The number of processors that the loop may occupy.</summary>
+    private readonly int _processorCount;
     private volatile bool _isPolling;
     private volatile bool _hasStartedCallback;
     private volatile bool _isSupervisorAsleep;
@@ -67,17 +73,21 @@ internal sealed class EventLoop : SynchronizationContext
     private volatile int _threadsOnCall = 1;
     private long _onCallEndMs;
 
-    private EventLoop()
+    private EventLoop(int processorCount)
     {
+        _processorCount = processorCount;
         AddThread();
         new Thread(Supervise) { Name = "loop supervisor", IsBackground = true }.UnsafeStart();
     }
 
     /// <summary>The loop of clients and replicas. It starts when it is first used.</summary>
-    public static Lazy<EventLoop> DataPlane { get; } = new(() => new());
+    public static Lazy<EventLoop> DataPlane { get; } = new(() => new(Environment.ProcessorCount));
 
     /// <summary>The loop of the quorum and of heartbeats, which no client can keep busy.</summary>
-    public static Lazy<EventLoop> ControlPlane { get; } = new(() => new());
+    public static Lazy<EventLoop> ControlPlane { get; } = new(() => new(Environment.ProcessorCount));
+
+    /// <summary>The loop that copies, checksums, reads and writes very large messages. It leaves half of the processors free.</summary>
+    public static Lazy<EventLoop> Bulk { get; } = new(() => new(Math.Max(1, Environment.ProcessorCount / 2)));
 
     public SocketPoller Poller { get; } = new();
 
@@ -107,6 +117,29 @@ internal sealed class EventLoop : SynchronizationContext
         return started.Task.Unwrap();
 
         async Task StartAsync() => await work();
+    }
+
+    /// <inheritdoc cref="INetwork.OffloadAsync"/>
+    public Task<T> OffloadAsync<T>(Func<T> step)
+    {
+        var result = new TaskCompletionSource<T>(TaskCreationOptions.RunContinuationsAsynchronously);
+        Post(Run, Current);
+        return result.Task;
+
+        void Run(object? callerContext)
+        {
+            SetSynchronizationContext((SynchronizationContext?)callerContext);
+            try
+            {
+                result.SetResult(step());
+            }
+            catch (Exception e)
+            {
+                result.SetException(e);
+            }
+
+            SetSynchronizationContext(this);
+        }
     }
 
     /// <summary>A thread of the loop wakes no other one: it runs the callback itself in a moment.</summary>
@@ -211,14 +244,14 @@ internal sealed class EventLoop : SynchronizationContext
         if (_isPolling)
             Poller.Wake();
         else if (
-            active < Environment.ProcessorCount
+            active < _processorCount
             || (active < ThreadsMax && stuckChecks > 0 && (stuckChecks % StuckChecksMax == 0 || _threads.AreAllAsleep(active)))
         )
             AddThread();
     }
 
     private void KeepOnCall(int count) =>
-        (_threadsOnCall, _onCallEndMs) = (Math.Max(1, Math.Min(count, Environment.ProcessorCount - 1)), Environment.TickCount64 + OnCallMs);
+        (_threadsOnCall, _onCallEndMs) = (Math.Max(1, Math.Min(count, _processorCount - 1)), Environment.TickCount64 + OnCallMs);
 
     private void AddThread()
     {

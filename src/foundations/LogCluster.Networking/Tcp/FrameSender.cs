@@ -26,6 +26,7 @@ internal sealed class FrameSender(IByteTransport transport)
     private byte[] _chunk = [];
     private int _chunkBytes;
     private int _filled;
+    private int _bytesInTurn;
     private long _sentBytes;
 
     /// <summary>The bytes sent so far. It can be read from any thread.</summary>
@@ -46,7 +47,15 @@ internal sealed class FrameSender(IByteTransport transport)
             var (at, region) = regions[i];
             await AddAsync(frame.WrittenMemory[taken..at]);
             taken = at;
-            await AddAsync(region);
+            if (region is BodyRegion body && transport is IFileTransport)
+            {
+                await FlushAsync(hasMore: true);
+                await SendMemoryAsync(body.Memory, hasMore: at < frame.Position);
+            }
+            else
+            {
+                await AddAsync(region);
+            }
         }
 
         await AddAsync(frame.WrittenMemory[taken..]);
@@ -73,7 +82,11 @@ internal sealed class FrameSender(IByteTransport transport)
             {
                 await FlushAsync(hasMore: true);
                 for (var end = position + region.Length; position < end; )
-                    position += Count(await files.SendAsync(file, position, (int)(end - position)));
+                {
+                    if (TryBeginTurn())
+                        await Task.Yield();
+                    position += Count(await files.SendAsync(file, position, (int)Math.Min(end - position, EventLoop.BytesPerTurnMax)));
+                }
             }
             finally
             {
@@ -109,12 +122,27 @@ internal sealed class FrameSender(IByteTransport transport)
     private async ValueTask SendMemoryAsync(ReadOnlyMemory<byte> memory, bool hasMore)
     {
         while (memory.Length > 0)
-            memory = memory[Count(await transport.SendAsync(memory, hasMore))..];
+        {
+            if (TryBeginTurn())
+                await Task.Yield();
+            var part = memory[..Math.Min(memory.Length, EventLoop.BytesPerTurnMax)];
+            memory = memory[Count(await transport.SendAsync(part, hasMore))..];
+        }
+    }
+
+    /// <summary>Returns true if the current turn is used up. The caller then yields to other connections.</summary>
+    private bool TryBeginTurn()
+    {
+        if (_bytesInTurn < EventLoop.BytesPerTurnMax)
+            return false;
+        _bytesInTurn = 0;
+        return true;
     }
 
     private int Count(int sentBytes)
     {
         Volatile.Write(ref _sentBytes, _sentBytes + sentBytes);
+        _bytesInTurn += sentBytes;
         return sentBytes;
     }
 }

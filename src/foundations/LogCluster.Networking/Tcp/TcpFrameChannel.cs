@@ -39,6 +39,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile bool _isWaitingForMemory;
     private bool _hasReceived;
     private int _framesInTurn;
+    private int _bytesInTurn;
     private volatile IByteTransport _transport;
     private ReadAhead _receiver;
     private FrameSender _sender;
@@ -244,7 +245,15 @@ internal sealed class TcpFrameChannel : IFrameChannel
         {
             for (var filled = 0; filled < destination.Length; )
             {
-                var read = _receiver.Receive(destination.Span[filled..]);
+                if (_bytesInTurn >= EventLoop.BytesPerTurnMax)
+                {
+                    _bytesInTurn = 0;
+                    await Task.Yield();
+                }
+
+                var read = _receiver.Receive(
+                    destination.Span.Slice(filled, Math.Min(destination.Length - filled, EventLoop.BytesPerTurnMax))
+                );
                 if (read == IByteTransport.NotReady)
                 {
                     await _transport.WaitToReceiveAsync();
@@ -255,6 +264,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
                     return filled == 0 && endAllowed ? false : throw new IOException("The peer closed the connection within a frame.");
                 filled += read;
                 _receivedBytes += read;
+                _bytesInTurn += read;
             }
 
             return true;

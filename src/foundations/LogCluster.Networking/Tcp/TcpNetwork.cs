@@ -20,6 +20,8 @@ public sealed class TcpNetwork(TcpNetworkOptions options) : SocketNetwork(option
 
     public Task GiveWayAsync() => EventLoop.YieldAfterSlowCallbackAsync();
 
+    public Task<T> OffloadAsync<T>(Func<T> step) => EventLoop.Bulk.Value.OffloadAsync(step);
+
     public override IFrameListener Listen(PeerAddress address)
     {
         // Starts the loop while there are still free file descriptors.
