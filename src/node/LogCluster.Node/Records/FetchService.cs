@@ -48,6 +48,8 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
             client.Connection.UseBudget(replicas.Budget);
         var freeWait = options.RequestBytes <= SmallRequestBytesMax ? ShortWaitMax : TimeSpan.Zero;
         var wantedMs = options.LacksBudget ? Math.Min(options.WaitMsMax, (int)freeWait.TotalMilliseconds) : options.WaitMsMax;
+        if (reader.IsReplica)
+            wantedMs = FollowerPolls.AlignedWaitMs(wantedMs, node.Partitions.BrokerCount, node.Time);
         using var wait = BudgetedWait.Begin(
             node.WaitingBudget,
             client.Caller.Principal,

@@ -12,6 +12,9 @@ namespace LogCluster.Node.Records;
 /// </summary>
 public sealed class PartitionFinder(NodeId self, PartitionTable partitions, MetadataCache metadata)
 {
+    /// <summary>The number of registered brokers.</summary>
+    public int BrokerCount => metadata.Current.Brokers.Count;
+
     /// <summary>
     /// Returns the replica of a partition on this node. Null if this node has no open replica; <see cref="WhyMissing"/> then has the error.
     /// </summary>
