@@ -166,6 +166,7 @@ public sealed class QueueNode : ILinkReceiver
             case QueueReport:
                 // A leader that has paused may have read a late frame from before this node's restart, and now serves its channel.
                 _links.Announce(message.From);
+                LinkBodies.Release(message.Body);
                 break;
             case NodeSurvey survey:
                 _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _frontend, _leaders)));
@@ -174,6 +175,7 @@ public sealed class QueueNode : ILinkReceiver
                 consumer.OnMessage(message);
                 break;
             case DirectReply:
+                LinkBodies.Release(message.Body);
                 _links.Respond(message, new QueueCounts());
                 break;
             default:

@@ -75,6 +75,11 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
             from budget in budgets.All
             where budget.UsedBytes != (budget == budgets.AmqpObjects ? _standardBytes : 0)
             select $"node {id} has {budget.UsedBytes} bytes in its budget for {budget.Name}, without clients and queues";
-        return Cluster.FindProblem() ?? remains.FirstOrDefault();
+        var leases =
+            from id in Cluster.Ids
+            let bytes = Cluster[id].Budgets!.Bodies.LeasedBytes
+            where bytes != 0
+            select $"node {id} has not released {bytes} bytes of message bodies";
+        return Cluster.FindProblem() ?? remains.Concat(leases).FirstOrDefault();
     }
 }

@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Amqp.Wire;
+using LogCluster.Core.Buffers;
 using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
@@ -66,6 +67,8 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
     {
         session.InboundLimiter.Budget.Release(_incompleteBytes);
         _incompleteBytes = 0;
+        foreach (var content in _incomplete.Values)
+            BodyPool.Release(content.Bytes ?? default);
         _incomplete.Clear();
         Volatile.Write(ref _incompleteSinceMs, long.MaxValue);
     }
@@ -108,7 +111,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
             throw new AmqpException(ReplyCode.ResourceError, "the connection has begun too many large messages at once");
         await session.InboundLimiter.AdmitMessageAsync(memoryBytes, _incompleteBytes);
         _incompleteBytes += memoryBytes;
-        content.Bytes = AmqpMessage.Allocate(content.Route, properties.Bytes.Span, bodyBytes);
+        content.Bytes = AmqpMessage.Allocate(content.Route, properties.Bytes.Span, bodyBytes, session.Node.Budgets.Bodies);
         if (_incompleteBytes > AmqpFraming.FrameBytesMin && _incompleteSinceMs == long.MaxValue)
         {
             content.IsTimed = true;
@@ -124,7 +127,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         if ((ulong)piece.Length > content.MissingBytes)
             throw new AmqpException(ReplyCode.FrameError, "a body is longer than its header says") { Method = content.Method.Id };
         if (content.IsKept)
-            piece.CopyTo(content.Bytes.AsSpan(^(int)content.MissingBytes));
+            piece.CopyTo(content.Bytes!.Value.Span[^(int)content.MissingBytes..]);
         content.MissingBytes -= (ulong)piece.Length;
         // Progress buys time, but none in advance.
         if (content.IsTimed)
@@ -134,7 +137,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
             );
         if (content.MissingBytes > 0)
             return;
-        content.Method.Message = new(content.Bytes);
+        content.Method.Message = new(content.Bytes!.Value);
         _incomplete.Remove(content.Method.Channel);
         _incompleteBytes -= content.Method.Message.MemoryBytes;
         if (content.IsTimed)
@@ -153,7 +156,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
     private sealed record Content(ClientMethod.Publish Method, byte[] Route)
     {
         /// <summary>The message; null until its header has come.</summary>
-        public byte[]? Bytes { get; set; }
+        public Memory<byte>? Bytes { get; set; }
 
         public ulong MissingBytes { get; set; }
 

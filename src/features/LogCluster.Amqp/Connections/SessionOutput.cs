@@ -34,7 +34,7 @@ internal sealed class SessionOutput(ClientSession session)
     /// <summary>The part of <see cref="UnsentBytes"/> that has not been spilled to disk.</summary>
     public long MemoryBytes => SmallBytes + (_large.Count == 0 ? 0 : _large.Sum(static output => (long)output.MemoryBytes));
 
-    private long SmallBytes => session.Connection.UnsentBytes + (_buffer?.Position ?? 0);
+    private long SmallBytes => session.Connection.UnsentBytes + (_buffer?.MemoryBytes ?? 0);
 
     public bool IsFull => UnsentBytes > UnsentBytesMax;
 
@@ -46,7 +46,7 @@ internal sealed class SessionOutput(ClientSession session)
     /// <summary>The end of each send causes a turn of the strand.</summary>
     public void Flush()
     {
-        if (_sendCount == 0 || _isShut || _buffer?.Position >= GatheredBytesMax)
+        if (_sendCount == 0 || _isShut || _buffer?.MemoryBytes >= GatheredBytesMax)
             _ = SendAsync();
         foreach (var output in _large)
         {
@@ -74,7 +74,7 @@ internal sealed class SessionOutput(ClientSession session)
         }
 
         _sendCount++;
-        if (frames.Position < SpillableBytesMin)
+        if (frames.MemoryBytes < SpillableBytesMin)
             await session.Connection.PushAsync(frames);
         else
             await PushLargeAsync(new(frames, session));

@@ -12,6 +12,7 @@ internal readonly struct FrameWriter
     private readonly WireWriter _buffer;
     private readonly ushort _channel;
     private readonly int _payloadAt;
+    private readonly long _lengthBeforePayload;
 
     public FrameWriter(WireWriter buffer, FrameType type, ushort channel)
     {
@@ -19,6 +20,7 @@ internal readonly struct FrameWriter
         _buffer = buffer;
         _channel = channel;
         _payloadAt = buffer.Position;
+        _lengthBeforePayload = buffer.TotalLength;
     }
 
     public static FrameWriter Method(WireWriter buffer, ushort channel, MethodId id) =>
@@ -69,7 +71,7 @@ internal readonly struct FrameWriter
 
     public void End()
     {
-        _buffer.PatchInt32(_payloadAt - sizeof(int), _buffer.Position - _payloadAt);
+        _buffer.PatchInt32(_payloadAt - sizeof(int), (int)(_buffer.TotalLength - _lengthBeforePayload));
         _buffer.WriteRaw([AmqpFraming.End]);
     }
 
@@ -77,7 +79,7 @@ internal readonly struct FrameWriter
     public void EndWith(AmqpMessage message, int frameBytesMax)
     {
         End();
-        var body = message.Body.Span;
+        var body = message.Body;
         new FrameWriter(_buffer, FrameType.Header, _channel)
             .Short(BasicClass)
             .Short(0)
@@ -87,7 +89,9 @@ internal readonly struct FrameWriter
         while (!body.IsEmpty)
         {
             var length = Math.Min(body.Length, frameBytesMax - AmqpFraming.OverheadBytes);
-            new FrameWriter(_buffer, FrameType.Body, _channel).Raw(body[..length]).End();
+            var frame = new FrameWriter(_buffer, FrameType.Body, _channel);
+            _buffer.WriteBody(body[..length]);
+            frame.End();
             body = body[length..];
         }
     }

@@ -579,6 +579,7 @@ public sealed class DeliveryWindow
         else
             _early.Remove(record.Offset);
         ContentBytes -= record.ResidentBytes;
+        record.ReleaseContent();
         Unblock(record);
     }
 

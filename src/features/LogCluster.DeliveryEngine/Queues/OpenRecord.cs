@@ -19,6 +19,9 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     /// <summary>The bytes of its message that it keeps in memory.</summary>
     public virtual int ResidentBytes => 0;
 
+    /// <summary>Releases that memory when the record leaves its window.</summary>
+    public virtual void ReleaseContent() { }
+
     public RecordState State { get; private set; }
 
     /// <summary>The attempts that have failed, and the running one while a member has it.</summary>

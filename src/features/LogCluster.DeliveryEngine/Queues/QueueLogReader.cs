@@ -69,7 +69,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
 
     /// <summary>Admits the next batches to the window, under its lock. Returns the errors of a consumer's read.</summary>
     /// <param name="wanted">It stops after the batch that makes so many records available.</param>
-    public ErrorCode Scan(DeliveryWindow window, int wanted)
+    public ErrorCode Scan(DeliveryWindow window, int wanted, IScanBuffers? buffers = null)
     {
         var position = window.NextOffset;
         if (position >= _uniform?.BaseOffset && position < _uniform.NextOffset)
@@ -77,10 +77,31 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             AdmitRest(_uniform, position, window);
             return ErrorCode.None;
         }
-        using var bytes = ReadFrom(position, window.Settings.Scan, out var read);
-        if (bytes is null)
+        var read = Locate(position, window.Settings.Scan);
+        using var slice = read.Slice;
+        if (slice is null)
             return ErrorOf(read);
-        foreach (var batch in new RecordBatchEnumerator(bytes.Span))
+        var provided = buffers is null ? [] : buffers.Begin(slice.Length);
+        using var own = provided.IsEmpty ? new PooledBuffer(slice.Length) : null;
+        var isVerified = false;
+        try
+        {
+            var bytes = own is null ? provided : own.Span;
+            slice.CopyTo(0, bytes);
+            return AdmitAll(bytes, read, window, wanted, ref isVerified);
+        }
+        finally
+        {
+            if (own is null)
+                buffers!.Complete(isVerified && window.Consumers.Exist);
+        }
+    }
+
+    /// <param name="isVerified">Set if the bytes are one batch with a valid checksum.</param>
+    private ErrorCode AdmitAll(ReadOnlySpan<byte> batches, in PartitionRead read, DeliveryWindow window, int wanted, ref bool isVerified)
+    {
+        var position = window.NextOffset;
+        foreach (var batch in new RecordBatchEnumerator(batches))
         {
             var header = batch.Header;
             _ = window.NextAvailable();
@@ -91,6 +112,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             {
                 if (!batch.IsCrcValid())
                     return ReportDamage(window.NextOffset);
+                isVerified = batch.SizeBytes == batches.Length;
                 window.Skip(position, header.BaseOffset, LossReason.Compaction);
                 if (header.IsControl || read.IsAborted(header))
                     window.Skip(position, header.NextOffset, loss: null);
@@ -106,13 +128,16 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     public ErrorCode Survey(IBacklogSurvey survey, ScanSettings settings)
     {
         var endOffset = EndFor(settings);
-        using var bytes = ReadFrom(survey.EndOffset, settings, out var read);
-        if (bytes is null)
+        var read = Locate(survey.EndOffset, settings);
+        using var slice = read.Slice;
+        if (slice is null)
         {
             if (read.Error == ErrorCode.None)
                 survey.SkipTo(Math.Max(survey.EndOffset, endOffset));
             return ErrorOf(read);
         }
+        using var bytes = new PooledBuffer(slice.Length);
+        slice.CopyTo(0, bytes.Span);
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
             if (!batch.IsCrcValid())
@@ -133,25 +158,12 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     private static ErrorCode ErrorOf(in PartitionRead read) =>
         read.Error == ErrorCode.OffsetOutOfRange || read.IsPending ? ErrorCode.None : read.Error;
 
-    /// <summary>Null if the read has found no batch.</summary>
-    private PooledBuffer? ReadFrom(long offset, ScanSettings settings, out PartitionRead read)
+    /// <summary>Finds the next batches to scan. The caller disposes the slice.</summary>
+    private PartitionRead Locate(long offset, ScanSettings settings)
     {
-        read = partition.Reading.Read(offset, LeaderEpoch.None, ScanBytes, minOneBatch: true, settings.ReadsCommitted);
+        var read = partition.Reading.Read(offset, LeaderEpoch.None, ScanBytes, minOneBatch: true, settings.ReadsCommitted);
         Watch(read.Loading);
-        using var slice = read.Slice;
-        if (slice is null)
-            return null;
-        var bytes = new PooledBuffer(slice.Length);
-        try
-        {
-            slice.CopyTo(0, bytes.Span);
-            return bytes;
-        }
-        catch (IOException)
-        {
-            bytes.Dispose();
-            throw;
-        }
+        return read;
     }
 
     private void Watch(OffsetMonitor? loading)

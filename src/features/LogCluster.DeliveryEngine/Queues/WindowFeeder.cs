@@ -53,10 +53,10 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
                 if (survey is not null)
                     error = log.Survey(survey, window.Settings.Scan);
                 if (error == ErrorCode.None && MustScan(window, request))
-                    error = log.Scan(window, Math.Max(request.Count, readAhead));
+                    error = log.Scan(window, Math.Max(request.Count, readAhead), request.Buffers);
                 _ = window.NextAvailable();
                 IsStalled = before == (survey?.EndOffset, window.NextOffset);
-                if (IsStalled)
+                if (IsStalled || request.Buffers is { EndsFill: true })
                     break;
             }
             return error;
@@ -87,4 +87,7 @@ public readonly record struct FillRequest(int Count, bool IsForHolder = false, b
 {
     /// <summary>Only the next record, which expires first.</summary>
     public static FillRequest Head { get; } = new(Count: 1);
+
+    /// <summary>Receives the large batches that the fill reads; null if the caller cannot reuse them.</summary>
+    public IScanBuffers? Buffers { get; init; }
 }

@@ -188,9 +188,13 @@ internal sealed class Attachment : ILinkReceiver
         var bytes = report.Deliveries.Sum(static delivery => delivery.Content.Length);
         // A report of an earlier epoch must not use the room that is reserved for this one, or each epoch would starve the next.
         if (bytes == 0 || (report.Epoch == _epoch && _session.OutboundLimiter.TryAdmit(this, bytes)))
+        {
             PostReport(report, bytes);
-        else
-            PostRefusal(report.Epoch, bytes);
+            return;
+        }
+
+        LinkBodies.Release(report);
+        PostRefusal(report.Epoch, bytes);
     }
 
     public void OnBreak(NodeId peer, bool isGone)
@@ -203,7 +207,14 @@ internal sealed class Attachment : ILinkReceiver
         _channel.Post(() =>
         {
             _session.OutboundLimiter.Count(-bytes);
-            OnReport(report);
+            try
+            {
+                OnReport(report);
+            }
+            finally
+            {
+                LinkBodies.Release(report);
+            }
         });
 
     /// <summary>

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -231,6 +232,8 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     public void Restart(Feed feed)
     {
         feed.Forwarded = feed.Granted = default;
+        foreach (var dropped in _arrivals.Where(arrival => arrival.Feed == feed))
+            dropped.Content.Release();
         _arrivals.RemoveAll(arrival => arrival.Feed == feed);
         CountArrivals();
         _needCredit.Add(feed.Consumer);
@@ -247,7 +250,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             if (message.Consumer == 0)
                 SendGot(attachment, message, report);
             else
-                _arrivals.Add(new(attachment.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs));
+                _arrivals.Add(
+                    new(attachment.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs, new(BodyPool.Retain(message.Content)))
+                );
         }
 
         ForwardArrivals();
@@ -339,7 +344,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         var bytes = 0L;
         for (var i = 0; i < _arrivals.Count; i++)
         {
-            var (feed, message, leaderEpoch, _) = _arrivals[i];
+            var (feed, message, leaderEpoch, _, content) = _arrivals[i];
             var consumer = feed.Consumer;
             if (RoomOf(consumer) == 0)
             {
@@ -347,7 +352,8 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
                 continue;
             }
 
-            Deliver(consumer.Tag, message.IsRedelivered, new(message.Content));
+            Deliver(consumer.Tag, message.IsRedelivered, content);
+            content.Release();
             Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck);
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
             consumer.Status = ConsumerStatus.Active;
@@ -445,5 +451,12 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     }
 
     /// <summary>A delivery received from a leader and not yet forwarded to the client.</summary>
-    private readonly record struct Arrival(Feed Feed, QueueReport.DeliveredMessage Message, int LeaderEpoch, long AtMs);
+    /// <param name="Content">The message under a lease that outlives its report.</param>
+    private readonly record struct Arrival(
+        Feed Feed,
+        QueueReport.DeliveredMessage Message,
+        int LeaderEpoch,
+        long AtMs,
+        AmqpMessage Content
+    );
 }

@@ -63,12 +63,16 @@ internal sealed class ChannelPublisher
             if (_transactionMemory.Bytes + bytes > _transactionMemory.Budget.FreeBytes)
                 throw AmqpException.Precondition("the transaction is too large for the memory of the node");
             _transactionMemory.Set(_transactionMemory.Bytes + bytes);
+            AttachBody(routed, request.Message);
             _transaction.Add(routed);
             _session.InboundLimiter.Drop(request.Message);
         }
         else
         {
+            AttachBody(routed, request.Message);
             Send(routed, (_session.InboundLimiter.Budget, bytes), inboundBytes: bytes);
+            routed.Message.Release();
+            request.Message.Release();
         }
 
         Node.Quotas.ChargeProduced(
@@ -112,6 +116,7 @@ internal sealed class ChannelPublisher
 
     public void Rollback()
     {
+        _transaction.ForEach(static routed => routed.Message.Release());
         _transaction.Clear();
         _transactionMemory.Set(0);
     }
@@ -165,7 +170,7 @@ internal sealed class ChannelPublisher
         if (exchange is { Record.IsInternal: true })
             throw new AmqpException(ReplyCode.AccessRefused, $"cannot publish to internal {exchange}");
 
-        var routed = new Routed(Prepare(request.Message, replyAddress), exchange, request.Mandatory);
+        var routed = new Routed(Prepare(request.Message.WithoutBody(), replyAddress), exchange, request.Mandatory);
         var headers = request.Message.Properties.Headers;
         FindKeys(request.Key, headers);
         Charge(RoutingTable.ChargedStepsOf(_keys));
@@ -218,6 +223,13 @@ internal sealed class ChannelPublisher
         return properties == message.Properties ? message : message.With(properties);
     }
 
+    /// <summary>Completes the routed head to a message with its own lease. Only a changed head requires a copy.</summary>
+    private void AttachBody(Routed routed, AmqpMessage published) =>
+        routed.Message =
+            routed.Message == published.WithoutBody()
+                ? published.Retain()
+                : routed.Message.WithBody(published.Body.Span, Node.Budgets.Bodies);
+
     private void FindKeys(string routingKey, FieldTable headers)
     {
         _keys.Clear();
@@ -261,6 +273,9 @@ internal sealed class ChannelPublisher
     /// <param name="Exchange">Null for the default exchange.</param>
     private sealed record Routed(AmqpMessage Message, AmqpExchange? Exchange, bool IsMandatory)
     {
+        /// <summary>Only the head, until <see cref="AttachBody"/> is called.</summary>
+        public AmqpMessage Message { get; set; } = Message;
+
         public List<AmqpQueue> Queues { get; } = [];
 
         /// <summary>Whether a matching binding was skipped because its owner has lost a permission.</summary>

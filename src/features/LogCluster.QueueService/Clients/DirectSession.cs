@@ -146,7 +146,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         throw new InvalidOperationException("A direct session has no consumers.");
 
     void IChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
-        _taken = new(message, isRedelivered, readyCount);
+        _taken = new(message.Unpooled(), isRedelivered, readyCount);
 
     void IChannel.Cancel(string consumerTag) { }
 

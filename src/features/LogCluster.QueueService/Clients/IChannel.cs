@@ -4,7 +4,7 @@ namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// The protocol callbacks through which <see cref="ChannelPublisher"/> and <see cref="ChannelConsumers"/> send results to the client. All
-/// calls come on the strand of the session, unless a member says otherwise.
+/// calls come on the strand of the session, unless a member says otherwise. Messages are borrowed until the call returns.
 /// </summary>
 internal interface IChannel
 {

@@ -20,6 +20,9 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
     /// <summary>The divisor of the free budget that one connection may use, so that blocked connections leave memory for others.</summary>
     private const int BudgetParts = 16;
 
+    /// <summary>The number of large messages that may be pending, so that their writes overlap a flush.</summary>
+    private const int PendingLargeMessages = 4;
+
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private static int PendingMethodBytes => Knob.Of(256 << 10);
@@ -50,7 +53,8 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
     /// <param name="incompleteBytes">The bytes of messages that are still arriving on other channels.</param>
     public ValueTask AdmitMessageAsync(int bytes, long incompleteBytes)
     {
-        var needed = _admitted.Messages - incompleteBytes - Math.Min(PendingMessageBytes, Budget.FreeBytes / BudgetParts);
+        var pendingBytesMax = Math.Max(PendingMessageBytes, (long)PendingLargeMessages * bytes);
+        var needed = _admitted.Messages - incompleteBytes - Math.Min(pendingBytesMax, Budget.FreeBytes / BudgetParts);
         _admitted.Messages += bytes;
         if (_releasedMessages.Current < needed)
             return WaitAsync(_releasedMessages, needed, bytes, incompleteBytes);
@@ -66,6 +70,7 @@ internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Acti
     {
         ReleaseMessage(message.MemoryBytes);
         Budget.Release(message.MemoryBytes);
+        message.Release();
     }
 
     /// <summary>Lets the receiving loop see the releases of this turn.</summary>

@@ -22,7 +22,9 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         if (!found.IsPending)
             throw Gone(queue);
         var route = new ForwardingRoute(queue, queue.Options, session.Topology, session.Node);
-        var letter = route.Compose(new(found.Content), DeathReason.Rejected);
+        var composed = route.Compose(new(found.Content), DeathReason.Rejected);
+        var letter = composed.Unpooled();
+        composed.Release();
         var deadLetters = request is { Target: null, Discards: false } && queue.Options.DeadLetterExchange is not null;
         var targets =
             request.Target is { } name ? [FindTarget(queue, name)]

@@ -71,13 +71,15 @@ internal sealed class ReplyConsumer : ILinkReceiver
     /// <summary>Sends a reply, or only probes the address if the content is empty. Returns whether the consumer exists.</summary>
     public static async Task<bool> SendAsync(ReplyAddress to, ReadOnlyMemory<byte> content, ClientSession from)
     {
+        if (!from.Node.IsLive(to.Node))
+            return false;
         var reply = new DirectReply
         {
             Address = to.Id,
             VirtualHost = from.VirtualHost,
-            Content = content,
+            Content = BodyPool.Retain(content),
         };
-        return from.Node.IsLive(to.Node) && await from.QueueFrontend.Links.CallAsync<QueueCounts>(to.Node, reply) is { Consumers: > 0 };
+        return await from.QueueFrontend.Links.CallAsync<QueueCounts>(to.Node, reply) is { Consumers: > 0 };
     }
 
     /// <summary>
@@ -87,7 +89,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
     {
         while (_buffered.TryPeek(out var next) && TryDeliver(next))
         {
-            _buffered.Dequeue();
+            _buffered.Dequeue().Release();
             _memory.Set(_memory.Bytes - next.MemoryBytes);
         }
 
@@ -113,7 +115,8 @@ internal sealed class ReplyConsumer : ILinkReceiver
         _session.QueueFrontend.Addresses.Remove(_id);
         if (HasWork)
             _session.Node.Metrics?.DroppedReplies.Add(_buffered.Count);
-        _buffered.Clear();
+        while (_buffered.TryDequeue(out var dropped))
+            dropped.Release();
         _memory.Set(0);
         while (_slowed.TryDequeue(out var slowed))
             Respond(slowed.Call, exists: true);
@@ -129,6 +132,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
         var message = new AmqpMessage(reply.Content);
         if (!exists || reply.Content.IsEmpty || (!HasWork && TryDeliver(message)))
         {
+            message.Release();
             Respond(call, exists);
             return;
         }

@@ -1,3 +1,4 @@
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.QueueService.Stores;
 using Microsoft.Win32.SafeHandles;
@@ -10,7 +11,7 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class SpillableOutput(WireWriter frames, ClientSession session) : IByteRegion
 {
-    /// <summary>The size of one spill entry, which stays below the large object heap.</summary>
+    /// <summary>The size of one spill entry.</summary>
     private const int EntryBytes = 64 << 10;
 
     /// <summary>The memory that stays charged after a spill: an estimate of the sender's copy buffer.</summary>
@@ -21,7 +22,7 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
     private volatile bool _isInMemory = true;
     private bool _hasTriedToSpill;
 
-    public int Length { get; } = frames.Position;
+    public int Length { get; } = frames.MemoryBytes;
 
     /// <summary>When the buffer was queued for sending, on the monotonic clock.</summary>
     public long QueuedMs { get; } = session.Node.MonotonicMs;
@@ -36,9 +37,12 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
             if (_hasTriedToSpill || !_isInMemory)
                 return;
             _hasTriedToSpill = true;
+            using var buffer = new PooledBuffer(EntryBytes);
             for (var start = 0; start < Length; start += EntryBytes)
             {
-                if (_spill.TryAppend(start / EntryBytes, default, frames.WrittenSpan[start..Math.Min(start + EntryBytes, Length)]))
+                var entry = buffer.Span[..Math.Min(EntryBytes, Length - start)];
+                frames.CopyTo(start, entry);
+                if (_spill.TryAppend(start / EntryBytes, default, entry))
                     continue;
                 _spill.DeleteAll();
                 return;
@@ -53,11 +57,19 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
     {
         lock (_lock)
         {
+            if (_isInMemory)
+            {
+                frames.CopyTo(offset, destination);
+                return;
+            }
+
             while (!destination.IsEmpty)
             {
-                var source = _isInMemory ? frames.WrittenSpan[offset..] : ReadEntry(offset / EntryBytes)[(offset % EntryBytes)..];
+                var entry = ReadEntry(offset / EntryBytes);
+                var source = entry.Span[(offset % EntryBytes)..];
                 var count = Math.Min(source.Length, destination.Length);
                 source[..count].CopyTo(destination);
+                BodyPool.Release(entry);
                 offset += count;
                 destination = destination[count..];
             }
@@ -81,7 +93,7 @@ internal sealed class SpillableOutput(WireWriter frames, ClientSession session) 
         }
     }
 
-    private ReadOnlySpan<byte> ReadEntry(int index) => (_spill.Read(index) ?? throw new IOException("A spilled delivery is corrupt.")).Span;
+    private ReadOnlyMemory<byte> ReadEntry(int index) => _spill.Read(index) ?? throw new IOException("A spilled delivery is corrupt.");
 
     private void ReleaseFrames()
     {

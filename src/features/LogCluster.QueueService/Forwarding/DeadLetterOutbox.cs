@@ -193,7 +193,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
             return null;
         if (!Fit(state.SentCount))
             return ShipmentOf(LeaveUnread(state.SentCount, target), target, state.TopicId);
-        if (ReadFirst(state.SentCount) is not { } messages)
+        if (ReadFirst(state.SentCount, static message => message.Unpooled()) is not { } messages)
             return null;
         Charge(2 * SizeOf(messages));
         return ShipmentOf(RecordsOf(messages, target), target, state.TopicId);
@@ -293,15 +293,27 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         await budget.AcquireAsync(bytes);
         WaitReason = null;
         T? batch = null;
+        var retained = new List<AmqpMessage>();
         try
         {
-            if (!await router.Steps.RunAndReplicateAsync(() => batch = ReadFirst(unread.Count) is { } messages ? prepare(messages) : null))
+            if (
+                !await router.Steps.RunAndReplicateAsync(() =>
+                    batch = ReadFirst(unread.Count, Retain) is { } messages ? prepare(messages) : null
+                )
+            )
                 return ErrorCode.RequestTimedOut;
             return batch is null ? ErrorCode.InvalidRecord : await send(batch);
         }
         finally
         {
+            retained.ForEach(static message => message.Release());
             budget.Release(bytes);
+        }
+
+        AmqpMessage Retain(AmqpMessage message)
+        {
+            retained.Add(message.Retain());
+            return retained[^1];
         }
     }
 
@@ -322,7 +334,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
                 room -= message?.Bytes.Length ?? 0;
                 if (message is not { } found || (batch.Count > 0 && (room < 0 || batch.Count == Math.Min(countMax, LettersPerBatch))))
                     break;
-                batch.Add(found);
+                batch.Add(found.Unpooled());
             }
 
             if (batch.Count == 0)
@@ -345,9 +357,10 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>
     /// Reads the first letters. Returns null if the log has lost one, because the target could not deduplicate a partial batch.
     /// </summary>
-    private List<AmqpMessage>? ReadFirst(int count)
+    /// <param name="retain">Makes a borrowed letter outlive the read.</param>
+    private List<AmqpMessage>? ReadFirst(int count, Func<AmqpMessage, AmqpMessage> retain)
     {
-        var messages = router.Compose(state.Offsets[..count]).Select(one => one.Message).OfType<AmqpMessage>().ToList();
+        var messages = router.Compose(state.Offsets[..count]).Select(one => one.Message).OfType<AmqpMessage>().Select(retain).ToList();
         return messages.Count == count ? messages : null;
     }
 

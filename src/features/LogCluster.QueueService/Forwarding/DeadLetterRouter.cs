@@ -63,7 +63,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private readonly Dictionary<long, Letter> _letters = [];
     private readonly Dictionary<(Uuid Queue, int Partition), DeadLetterOutbox> _outboxes = [];
     private readonly List<Waiter> _waiters = [];
-    private readonly MemoryCharge _memory = new(services.Node.Budgets.Queues.ShareOf(UserOf(queue)));
+    private readonly MemoryCharge _memory = new(services.Node.Budgets.Queues.ShareOf(queue.MemoryUser));
     private Queue<long> _unrouted = new();
 
     /// <summary>
@@ -85,10 +85,10 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     public bool IsEmpty => _letters.Count == 0;
 
     /// <summary>The user whose budget shares are charged for the letters.</summary>
-    public Principal User { get; } = UserOf(queue);
+    public Principal User { get; } = queue.MemoryUser;
 
     /// <summary>The memory charge of in-flight batches.</summary>
-    public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues.ShareOf(UserOf(queue)));
+    public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues.ShareOf(queue.MemoryUser));
 
     /// <summary>Whether outboxes may use tails. Release 0.9.0 would resend those letters, so this requires a finalized upgrade.</summary>
     public bool MayUseTails => Node.Image.OwnLevel >= FeatureLevels.OutboxTailsOwnLevel;
@@ -197,7 +197,14 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         {
             var letter = message is { } found ? route.Compose(found, _letters[offset].Reason) : message;
             _letters[offset].SizeBytes = letter?.Bytes.Length ?? 0;
-            yield return (offset, letter);
+            try
+            {
+                yield return (offset, letter);
+            }
+            finally
+            {
+                letter?.Release();
+            }
         }
     }
 
@@ -237,8 +244,6 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         if (--letter.OutboxCount == 0)
             Finish(offset, hasDeadLetter: hasArrived);
     }
-
-    private static Principal UserOf(AmqpQueue queue) => queue.Options.Declaration.Declarer ?? Tenants.UserOf(queue.Record.Resource);
 
     private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;
 
@@ -355,7 +360,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         var budget = Node.Budgets.Queues;
         if (letter.Tails is not null || message is not { Bytes.Length: <= KeptLetterBytesMax } small || budget.FreeBytes < budget.UsedBytes)
             return;
-        letter.Kept = small;
+        letter.Kept = small.Unpooled();
         _keptBytes += small.MemoryBytes;
     }
 

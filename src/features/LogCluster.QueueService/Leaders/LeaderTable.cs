@@ -23,6 +23,7 @@ internal sealed class LeaderTable(
 {
     private const int FailurePauseMs = 100;
     private const int WatchIntervalMs = 1_000;
+    private const int PoolTrimIntervalMs = 15_000;
     private const int HandoverMsMax = 2_000;
 
     private static readonly TimeSpan DescriptionTimeout = TimeSpan.FromSeconds(5);
@@ -69,6 +70,8 @@ internal sealed class LeaderTable(
         for (var round = 0L; !node.IsStopped; round++)
         {
             await node.PauseAsync(WatchIntervalMs);
+            if (round % (PoolTrimIntervalMs / WatchIntervalMs) == 0)
+                node.Budgets.Bodies.Trim();
             if (wallClock.TakeStep())
                 All.ForEach(leader => leader.Wake());
             if (round % (QueueMeter.SampleIntervalMs / WatchIntervalMs) == 0)

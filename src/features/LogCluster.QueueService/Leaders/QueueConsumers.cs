@@ -528,10 +528,15 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return report;
     }
 
-    private static AmqpMessage WithCount(AmqpMessage message, int count) =>
-        count > 0 && message.Properties.WithHeader(Field.Of("x-delivery-count", count)) is { FitIntoFrame: true } counted
-            ? message.With(counted)
-            : message;
+    /// <summary>Adds the delivery count header. The result replaces the message and its lease.</summary>
+    private AmqpMessage WithCount(AmqpMessage message, int count)
+    {
+        if (count <= 0 || message.Properties.WithHeader(Field.Of("x-delivery-count", count)) is not { FitIntoFrame: true } counted)
+            return message;
+        var copy = message.WithoutBody().With(counted).WithBody(message.Body.Span, node.Budgets.Bodies);
+        message.Release();
+        return copy;
+    }
 
     /// <param name="Consumer">Null for basic.get.</param>
     /// <param name="ShownCount">The earlier deliveries, if the queue counts them.</param>

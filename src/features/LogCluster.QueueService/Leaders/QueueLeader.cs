@@ -95,6 +95,7 @@ internal sealed class QueueLeader
     /// <summary>Rejects a request that no leader serves, so that its sender retries.</summary>
     public static void Refuse(Incoming message, NodeLinks links)
     {
+        LinkBodies.Release(message.Body);
         if (message.Body is QueueUpdate update)
             links.Send(
                 message.From,
@@ -259,7 +260,7 @@ internal sealed class QueueLeader
         await EnforceLimitsAsync();
         await FollowConsumersAsync(graceMs: ReconnectMs);
         await RespondAsync();
-        var dueMs = _store.Drive(EndTurn);
+        var dueMs = _router.IsEmpty ? _store.Drive(EndTurn) : await RunStepAsync(static leader => leader._store.Drive(leader.EndTurn));
         _router.NotifyWaiters();
         StoreWhenDue();
         dueMs = Math.Min(Math.Min(dueMs, _consumers.NextDueMs()), Math.Min(_store.Maintain(), DeleteAtMs));
@@ -312,6 +313,7 @@ internal sealed class QueueLeader
                 break;
             case QueueAppend append:
                 _links.Respond(message, new QueueCounts { Messages = _store.Append(append.Contents) });
+                LinkBodies.Release(append);
                 break;
             case QueueHandover former:
                 _store.ApplyHandover(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
@@ -348,13 +350,27 @@ internal sealed class QueueLeader
         for (var round = 0; ; round++)
         {
             await _links.WaitForRoomAsync(_consumers.HasChannelOn);
-            if (!IsOpen || !_consumers.Dispatch())
+            if (!await RunStepAsync(static leader => leader.Dispatch()))
                 return;
-            _consumers.SendReports(_links);
             if (round > 0)
                 await Task.Yield();
         }
     }
+
+    /// <summary>Delivers some messages. Returns true if there may be more.</summary>
+    private bool Dispatch()
+    {
+        // Other queues may have filled the link while an offloaded step was waiting.
+        if (_store.HasBulkMessages && !_links.HasRoom(_consumers.HasChannelOn))
+            return true;
+        if (!IsOpen || !_consumers.Dispatch())
+            return false;
+        _consumers.SendReports(_links);
+        return true;
+    }
+
+    /// <summary>Runs a step that reads messages, outside the event loop if they are very large.</summary>
+    private ValueTask<T> RunStepAsync<T>(Func<QueueLeader, T> step) => _node.RunStepAsync(_store.HasBulkMessages, this, step);
 
     /// <summary>Enforces TTL and length limits in bounded rounds, so that a mass expiry does not block channels or other queues.</summary>
     private async ValueTask EnforceLimitsAsync()
@@ -362,7 +378,7 @@ internal sealed class QueueLeader
         const int RoundsMax = 16;
         for (var round = 0; round < RoundsMax; round++)
         {
-            if (!IsOpen || !_store.Drive(EnforceLimits))
+            if (!await RunStepAsync(static leader => leader.IsOpen && leader._store.Drive(leader.EnforceLimits)))
                 return;
             await Task.Yield();
             await DispatchAsync();
@@ -459,7 +475,7 @@ internal sealed class QueueLeader
         }
         try
         {
-            return _store.Read([skip.Offset]).First().Message is { } message
+            return _store.Read([skip.Offset]).Select(read => read.Message?.Unpooled()).First() is { } message
                 ? new()
                 {
                     IsPending = true,

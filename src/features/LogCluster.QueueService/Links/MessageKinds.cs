@@ -41,13 +41,18 @@ internal static class MessageKinds
     {
         if (message is null)
             return (None, []);
-        var kind = Array.FindIndex(All, known => known.Type == message.GetType());
-        return ((sbyte)kind, All[kind].Encode(message));
+        var kind = KindOf(message);
+        return (kind, All[kind].Encode(message));
     }
 
+    public static sbyte KindOf(IMessage message) => (sbyte)Array.FindIndex(All, known => known.Type == message.GetType());
+
     /// <summary>Decodes a copy of the bytes. Returns null if they are malformed, or of a later version's kind.</summary>
-    public static IMessage? Decode(sbyte kind, ReadOnlySpan<byte> bytes) =>
-        kind >= 0 && kind < All.Length ? All[kind].Decode(bytes.ToArray()) : null;
+    public static IMessage? Decode(sbyte kind, ReadOnlySpan<byte> bytes) => DecodeInPlace(kind, bytes.ToArray());
+
+    /// <summary>Decodes a message whose byte fields are slices of the input.</summary>
+    public static IMessage? DecodeInPlace(sbyte kind, ReadOnlyMemory<byte> bytes) =>
+        kind >= 0 && kind < All.Length ? All[kind].Decode(bytes) : null;
 
     private static (Type, Func<IMessage, byte[]>, Func<ReadOnlyMemory<byte>, IMessage?>) Kind<T>()
         where T : class, IMessage<T> => (typeof(T), message => VersionPrefix.Encode((T)message), VersionPrefix.Decode<T>);

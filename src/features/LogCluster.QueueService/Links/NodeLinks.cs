@@ -8,7 +8,7 @@ namespace LogCluster.QueueService.Links;
 
 /// <summary>
 /// Carries messages between the AMQP parts of all nodes, this one included. Messages to one node arrive once and in order, or else both
-/// nodes learn of a break. A message must not change after it was sent. Thread-safe.
+/// nodes learn of a break. A message must not change after it was sent, and takes its <see cref="LinkBodies"/> along. Thread-safe.
 /// </summary>
 internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkReceiver receiver)
 {
@@ -38,7 +38,11 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         where TResponse : class
     {
         if (to == NodeId.None || node.IsStopped)
+        {
+            LinkBodies.Release(request);
             return null;
+        }
+
         var response = new TaskCompletionSource<IMessage?>(TaskCreationOptions.RunContinuationsAsynchronously);
         var id = Interlocked.Increment(ref _lastCallId);
         lock (_lock)
@@ -57,6 +61,9 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         while (FindBackedUp(isReceiver) is { } backlog)
             await backlog.AcquireAsync(0);
     }
+
+    /// <summary>Whether <see cref="WaitForRoomAsync"/> would complete immediately.</summary>
+    public bool HasRoom(Func<NodeId, bool> isReceiver) => FindBackedUp(isReceiver) is null;
 
     /// <param name="response">The response, or null to make the caller retry.</param>
     public void Respond(Incoming call, IMessage? response)
@@ -150,7 +157,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
             return;
         }
 
-        var (kind, bytes) = MessageKinds.Encode(message);
+        var (kind, bytes) = LinkBodies.Encode(message, node.Budgets.Bodies);
         PeerOf(to)
             .Send(
                 new()

@@ -94,7 +94,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
                 links.OnBreak(peer, isGone: false);
             _expected = (stream, sequence + 1);
             foreach (var entry in frame.Entries)
-                links.Deliver(peer, entry.CallId, MessageKinds.Decode(entry.Kind, entry.Body.Span));
+                links.Deliver(peer, entry.CallId, LinkBodies.Decode(entry.Kind, entry.Body, node.Budgets.Bodies));
             return true;
         }
     }
@@ -163,6 +163,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     {
         using var bytes = new WireWriter();
         VersionPrefix.Write(bytes, frame, version: 0);
+        frame.Entries.ForEach(static entry => BodyPool.Release(entry.Body));
         var request = new LinkFrameRequest { Frame = bytes.WrittenMemory };
         var deadlineMs = node.MonotonicMs + RetryMsMax;
         while (node.MonotonicMs < deadlineMs && frame.Generation == Volatile.Read(ref _generation) && !node.IsStopped)
@@ -207,7 +208,10 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     private void DropWaiting()
     {
         while (_waiting.TryDequeue(out var entry))
+        {
             Backlog.Release(entry.Body.Length);
+            BodyPool.Release(entry.Body);
+        }
     }
 
     private void Break(bool isGone)

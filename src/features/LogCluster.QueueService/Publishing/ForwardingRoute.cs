@@ -22,10 +22,15 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
 
     private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : options.DeadLetterExchange;
 
+    /// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
     public AmqpMessage Compose(AmqpMessage message, DeathReason reason) =>
+        ComposeHead(message, reason).WithBody(message.Body.Span, node.Budgets.Bodies);
+
+    /// <summary>Builds that message without its body.</summary>
+    private AmqpMessage ComposeHead(AmqpMessage message, DeathReason reason) =>
         reason == DeathReason.Due
-            ? DelayedExchanges.AsDue(message)
-            : DeadLetters.Compose(message, reason, queue.Name, options, node.Runtime.WallClockMs);
+            ? DelayedExchanges.AsDue(message.WithoutBody())
+            : DeadLetters.Compose(message.WithoutBody(), reason, queue.Name, options, node.Runtime.WallClockMs);
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
     /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>

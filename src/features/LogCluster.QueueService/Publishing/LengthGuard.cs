@@ -73,6 +73,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
             var (targets, _, pauseMs) = route.Find(letter);
             refused.BeginPart();
             writers.Forward(letter, targets, onDone: () => refused.EndPart(isTaken: false));
+            letter.Release();
             if (pauseMs > 0 && !node.IsStopped)
                 await node.PauseAsync(pauseMs);
         }

@@ -34,15 +34,16 @@ internal static class MessageRecords
     /// Converts a record to a message. The record of a Kafka producer becomes a persistent message from the default exchange.
     /// </summary>
     /// <param name="queue">The routing key of a record whose key cannot be one.</param>
-    public static AmqpMessage ToMessage(in RecordView record, string queue)
+    /// <param name="body">The value of the record, or nothing to get only the head.</param>
+    public static AmqpMessage ToMessage(in RecordView record, string queue, ReadOnlySpan<byte> body)
     {
-        if (MessageFormat.FindPublished(record, record.Value.Span) is { } published)
+        if (MessageFormat.FindPublished(record, body) is { } published)
             return published;
 
         var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
         var properties =
             record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
-        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, record.Value.Span);
+        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, body);
     }
 
     private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);

@@ -17,7 +17,7 @@ internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int
     private volatile bool _isRefused;
 
     /// <summary>The message; empty once all writes have completed.</summary>
-    public AmqpMessage Message { get; private set; } = message;
+    public AmqpMessage Message { get; private set; } = message.Retain();
 
     public bool IsDone => Volatile.Read(ref _openParts) == 0;
 
@@ -34,6 +34,7 @@ internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int
         Invariant.Check(openParts >= 0);
         if (openParts > 0)
             return;
+        Message.Release();
         Message = default;
         memory.Budget.Release(memory.Bytes);
         onDone();

@@ -1,6 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
@@ -12,8 +14,8 @@ using LogCluster.Records;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Writes the messages of all local connections to one queue partition, in order. One batch is in flight at a time, while the next
-/// accumulates. It retries as long as the queue exists. As in RabbitMQ, a deleted queue counts as having accepted its messages.
+/// Writes the messages of all local connections to one queue partition, in order. Small messages accumulate while a batch is in
+/// flight. It retries as long as the queue exists. As in RabbitMQ, a deleted queue counts as having accepted its messages.
 /// Thread-safe.
 /// </summary>
 internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, TopologyCache topology, AmqpContext node)
@@ -21,10 +23,11 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     /// <summary>
     /// The batch size above which the writer yields first. Deliveries need more loop turns than writes, and would otherwise fall behind.
     /// </summary>
-    private const int CostlyBatchBytes = 64 << 10;
+    protected const int CostlyBatchBytes = 64 << 10;
 
     private readonly Queue<Publication> _waiting = new();
     private bool _isRunning;
+    private AsyncSignal? _added;
 
     protected AmqpQueue Queue => queue;
 
@@ -32,6 +35,12 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
 
     /// <summary>Whether messages may have to be written to other queues before they can be removed.</summary>
     protected bool Forwards => (topology.OptionsOf(queue.Id) ?? queue.Options).Declaration.RoutesDeadLetters;
+
+    /// <summary>Whether the <see cref="LengthGuard"/> must see the result of each batch before it admits the next.</summary>
+    protected bool RejectsOverflow => topology.OptionsOf(queue.Id) is { Overflow: Overflow.Reject or Overflow.RejectAndDeadLetter };
+
+    /// <summary>The next batch if it has already been sent, so that it must be retried unchanged; otherwise null.</summary>
+    protected virtual List<Publication>? SentAhead => null;
 
     /// <summary>The maximum batch size. A larger message is sent alone.</summary>
     protected abstract int BatchBytesMax { get; }
@@ -42,6 +51,8 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
         lock (_waiting)
         {
             _waiting.Enqueue(publication);
+            _added?.Set();
+            _added = null;
             if (_isRunning)
                 return;
             _isRunning = true;
@@ -54,11 +65,36 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     /// <returns>The number of leading messages that the queue accepted, and why it rejected the rest.</returns>
     protected abstract Task<(int TakenCount, string Reason)?> TryWriteAsync(List<Publication> batch);
 
+    protected static int SizeOf(List<Publication> batch) => batch.Sum(static publication => publication.Message.Bytes.Length);
+
+    /// <summary>Returns the batch that follows a number of waiting messages; it may be empty.</summary>
+    /// <param name="added">Set once when the next message arrives.</param>
+    protected List<Publication> BatchAfter(int count, AsyncSignal? added = null)
+    {
+        lock (_waiting)
+        {
+            _added = added;
+            var batch = new List<Publication>();
+            var room = BatchBytesMax;
+            foreach (var publication in _waiting)
+            {
+                if (count-- > 0)
+                    continue;
+                room -= publication.Message.Bytes.Length;
+                if (room < 0 && batch.Count > 0)
+                    break;
+                batch.Add(publication);
+            }
+
+            return batch;
+        }
+    }
+
     private async Task RunAsync()
     {
         while (NextBatch() is { } batch)
         {
-            if (batch.Sum(static publication => publication.Message.Bytes.Length) > CostlyBatchBytes)
+            if (batch != SentAhead && SizeOf(batch) > CostlyBatchBytes)
                 await node.Runtime.Network.GiveWayAsync();
             var takenCount = await WriteAsync(batch);
             lock (_waiting)
@@ -79,17 +115,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
                 return null;
             }
 
-            var batch = new List<Publication>();
-            var room = BatchBytesMax;
-            foreach (var publication in _waiting)
-            {
-                room -= publication.Message.Bytes.Length;
-                if (room < 0 && batch.Count > 0)
-                    break;
-                batch.Add(publication);
-            }
-
-            return batch;
+            return SentAhead ?? BatchAfter(0);
         }
     }
 
@@ -97,7 +123,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     {
         try
         {
-            if (!await guard.AdmitAsync(queue, batch))
+            if (batch != SentAhead && !await guard.AdmitAsync(queue, batch))
                 return 0;
             for (var pauseMs = 5; !node.IsStopped; pauseMs = RetryDelays.After(pauseMs))
             {
@@ -136,7 +162,11 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
             return null;
         if (leader != Node.Self)
             await links.WaitForRoomAsync(peer => peer == leader);
-        var append = new QueueAppend { Queue = Queue.Id, Contents = batch.ConvertAll(publication => publication.Message.Bytes) };
+        var append = new QueueAppend
+        {
+            Queue = Queue.Id,
+            Contents = batch.ConvertAll(publication => BodyPool.Retain(publication.Message.Bytes)),
+        };
         return await links.CallAsync<QueueCounts>(leader, append) switch
         {
             null when Queue.IsLost(Node.Image) => (batch.Count, ""),
@@ -150,6 +180,10 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
 /// <summary>
 /// Writes to a topic as an idempotent producer with acks=all, so a failover neither duplicates nor reorders messages. A batch mixes many
 /// users, so it is written with the node's permissions; the channels have already checked permissions and quotas.
+/// <para>
+/// Large batches are pipelined, so that their writes overlap a flush. The leader rejects a gap in the sequence only if it knows the
+/// producer, so pipelining requires a recent commit in the same leader epoch. After a failure, batches are retried one at a time.
+/// </para>
 /// </summary>
 internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard guard, TopologyCache topology, AmqpContext node)
     : QueueWriter(queue, guard, topology, node)
@@ -162,9 +196,24 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// </summary>
     private const int LargeMessageBytes = 1 << 20;
 
+    /// <summary>The number of batches sent behind the oldest one. A log recognizes retries of a producer's last five batches.</summary>
+    private const int AheadCountMax = 4;
+
+    /// <summary>How long after a write the leader is assumed to remember the producer.</summary>
+    private const int RememberedMs = 5_000;
+
+    /// <summary>Smaller batches wait for their predecessor, and grow meanwhile.</summary>
+    private static int PipelinedBytesMin => Knob.Of(CostlyBatchBytes);
+
+    /// <summary>The first attempts of the batches behind the current one, in order.</summary>
+    private readonly Queue<Attempt> _ahead = new();
+
     private readonly MemoryBudget _budget = node.Budgets.AmqpBatches.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal);
     private long? _producerId;
     private int _sequence;
+
+    /// <summary>The leader epoch and the monotonic time at which the last committed batch was sent.</summary>
+    private (LeaderEpoch? Epoch, long SentMs) _committed;
 
     /// <summary>The last batch that was sent without a result, and so may have used the sequence.</summary>
     private List<Publication>? _undecided;
@@ -174,32 +223,37 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
 
     protected override int BatchBytesMax => Knob.Of(256 << 10);
 
+    protected override List<Publication>? SentAhead => _ahead.TryPeek(out var next) && !Node.IsStopped ? next.Batch : null;
+
+    /// <summary>Set when a pipelined attempt completes or a message arrives.</summary>
+    private AsyncSignal Progress => field ??= new(Node.Time);
+
     protected override async Task<(int TakenCount, string Reason)?> TryWriteAsync(List<Publication> batch)
     {
+        var attempt = SentAhead == batch ? _ahead.Dequeue() : null;
+        if (attempt is not null && _undecided is null && (attempt.ProducerId, attempt.Sequence) == (_producerId, _sequence))
+            return await FinishAsync(attempt) == ErrorCode.None ? (batch.Count, "") : null;
         if (Queue.FindWriteTopic(Node.Image) is not { } topic)
             return null;
         // An exchange would trust the headers of a node.
         if (!Queue.IsDelayQueue && Node.Image.IsExchange(topic.Name))
             return (0, "its topic is an exchange");
         if (Backpressure is not null && _undecided != batch)
-            await Backpressure.WaitAsync(topic, batch.Count, batch.Sum(static publication => publication.Message.Bytes.Length));
+            await Backpressure.WaitAsync(topic, batch.Count, SizeOf(batch));
         var mayGoOn = _undecided is null || (_undecided == batch && Node.Failpoints.RetriesIdempotently);
         if (_producerId is null || !mayGoOn || _sequence > int.MaxValue - batch.Count)
         {
+            // The batches that were sent ahead have failed with their predecessor, and are formed again.
+            _ahead.Clear();
             _producerId = await Node.ProducerIds.TryNextAsync();
             _sequence = 0;
         }
 
         if (_producerId is not { } producerId)
             return null;
-        _undecided = batch;
-        var error = await SendWithinBudgetAsync(topic, producerId, batch);
+        var error = await FinishAsync(await StartAsync(topic, batch, producerId, _sequence, await AcquireAsync(batch)));
         if (error == ErrorCode.None)
-        {
-            _undecided = null;
-            _sequence += batch.Count;
             return (batch.Count, "");
-        }
 
         if (error.IsRetriable() && error != ErrorCode.CorruptMessage)
             return null;
@@ -215,40 +269,139 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     }
 
     /// <summary>
-    /// Acquires memory for a batch and sends it. A message for many queues is copied for a few of them at a time. Nothing is held between
-    /// two attempts.
+    /// Acquires memory for a batch, and returns the budget that granted it. A message for many queues is copied for a few of them at a
+    /// time. Nothing is held between two attempts.
     /// </summary>
-    private async Task<ErrorCode> SendWithinBudgetAsync(TopicImage topic, long producerId, List<Publication> batch)
+    private async ValueTask<MemoryBudget> AcquireAsync(List<Publication> batch)
     {
-        var bytes = CopyCount * batch.Sum(static publication => (long)publication.Message.Bytes.Length);
-        var granting = bytes <= CopyCount * BatchBytesMax ? _budget.TryAcquireOrSpare(bytes) : null;
-        if (granting is null)
-            await (granting = _budget).AcquireAsync(bytes);
-        try
+        var bytes = CopyCount * SizeOf(batch);
+        if (bytes <= CopyCount * BatchBytesMax && _budget.TryAcquireOrSpare(bytes) is { } granting)
+            return granting;
+        await _budget.AcquireAsync(bytes);
+        return _budget;
+    }
+
+    /// <summary>Waits for the result of the oldest batch, and sends later ones meanwhile. After a failure, none is in flight.</summary>
+    private async ValueTask<ErrorCode> FinishAsync(Attempt attempt)
+    {
+        _undecided = attempt.Batch;
+        if (SizeOf(attempt.Batch) >= PipelinedBytesMin)
+            await SendAheadAsync(attempt);
+        var error = await attempt.Result;
+        if (error == ErrorCode.None)
         {
-            return await SendAsync(topic, producerId, batch);
+            (_undecided, _sequence, _committed) = (null, _sequence + attempt.Batch.Count, (attempt.Epoch, attempt.SentMs));
+            return error;
         }
-        finally
+
+        _committed = default;
+        foreach (var later in _ahead)
+            await later.Result;
+        return error;
+    }
+
+    private async ValueTask SendAheadAsync(Attempt oldest)
+    {
+        _ = SignalAsync(oldest.Result, Progress);
+        for (var seen = Progress.Version; !oldest.Result.IsCompleted && _ahead.Count < AheadCountMax; seen = Progress.Version)
         {
-            granting.Release(bytes);
+            if (Queue.FindWriteTopic(Node.Image) is not { } topic || !MayPipeline(topic))
+                return;
+            var sentCount = oldest.Batch.Count + _ahead.Sum(static attempt => attempt.Batch.Count);
+            var batch = BatchAfter(sentCount, Progress);
+            if (SizeOf(batch) < PipelinedBytesMin)
+            {
+                await Progress.WaitAsync(seen, Timeout.InfiniteTimeSpan);
+                continue;
+            }
+
+            // Half of the memory remains for the first batches of other queues.
+            var bytes = CopyCount * SizeOf(batch);
+            if (_sequence > int.MaxValue - sentCount - batch.Count || _budget.FreeBytes - bytes < _budget.LimitBytes / 2)
+                return;
+            if (!_budget.TryAcquire(bytes))
+                return;
+            _ahead.Enqueue(await StartAsync(topic, batch, oldest.ProducerId, _sequence + sentCount, _budget));
+            await Node.Runtime.Network.GiveWayAsync();
+        }
+
+        static async Task SignalAsync(Task result, AsyncSignal signal)
+        {
+            try
+            {
+                await result;
+            }
+            finally
+            {
+                signal.Set();
+            }
         }
     }
 
-    private async Task<ErrorCode> SendAsync(TopicImage topic, long producerId, List<Publication> batch)
+    private bool MayPipeline(TopicImage topic) =>
+        _sequence > 0
+        && _committed.Epoch is { } epoch
+        && epoch == EpochOf(topic)
+        && Node.MonotonicMs - _committed.SentMs < RememberedMs
+        && Node.Config.ProducerIdExpirationMs > 10 * RememberedMs
+        && Backpressure is null
+        && !RejectsOverflow
+        && !Node.Image.IsExchange(topic.Name);
+
+    private LeaderEpoch? EpochOf(TopicImage topic) => topic.Partitions.GetValueOrDefault(partition)?.LeaderEpoch;
+
+    /// <summary>Completes when the batch has been copied, and appended or queued for its leader. The next cannot overtake it.</summary>
+    /// <param name="granting">The budget that has granted the batch's memory, which the attempt releases.</param>
+    private ValueTask<Attempt> StartAsync(
+        TopicImage topic,
+        List<Publication> batch,
+        long producerId,
+        int sequence,
+        MemoryBudget granting
+    ) =>
+        Node.RunStepAsync(SizeOf(batch) > Node.BulkBytes, EpochOf(topic), epoch => new Attempt(
+            batch,
+            producerId,
+            sequence,
+            epoch,
+            Node.MonotonicMs,
+            SendAsync(topic, batch, producerId, sequence, granting)
+        ));
+
+    private async Task<ErrorCode> SendAsync(TopicImage topic, List<Publication> batch, long producerId, int sequence, MemoryBudget granting)
     {
-        using var builder = new RecordBatchBuilder
+        const int OverheadBytes = 2 << 10;
+        var bytes = SizeOf(batch);
+        try
         {
-            ProducerId = producerId,
-            ProducerEpoch = 0,
-            BaseSequence = _sequence,
-        };
-        var wallClockMs = Node.Runtime.WallClockMs;
-        var headers = new List<RecordHeader>();
-        foreach (var publication in batch)
-            MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
-        var leavesHeadroom = Forwards || batch[0].Message.Bytes.Length > LargeMessageBytes;
-        return await Node.Writes.WriteAsNodeAsync(
-            new(topic, partition, builder.Build(), IsAbandoned: () => false) { LeavesHeadroom = leavesHeadroom }
-        );
+            using var builder = new RecordBatchBuilder(bytes + OverheadBytes)
+            {
+                ProducerId = producerId,
+                ProducerEpoch = 0,
+                BaseSequence = sequence,
+            };
+            var wallClockMs = Node.Runtime.WallClockMs;
+            var headers = new List<RecordHeader>();
+            foreach (var publication in batch)
+                MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
+            var leavesHeadroom = Forwards || batch[0].Message.Bytes.Length > LargeMessageBytes;
+            return await Node.Writes.WriteAsNodeAsync(
+                new(topic, partition, builder.Build(), IsAbandoned: () => false) { LeavesHeadroom = leavesHeadroom, IsLocal = true }
+            );
+        }
+        finally
+        {
+            granting.Release(CopyCount * bytes);
+        }
     }
+
+    /// <summary>One produce request for a batch.</summary>
+    private sealed record Attempt(
+        List<Publication> Batch,
+        long ProducerId,
+        int Sequence,
+        LeaderEpoch? Epoch,
+        long SentMs,
+        Task<ErrorCode> Result
+    );
 }

@@ -28,6 +28,9 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     private readonly Random _random = runtime.OwnRandom();
     private volatile bool _isStopped;
 
+    /// <summary>The message size above which reads and writes leave the event loop. They then take milliseconds.</summary>
+    internal int BulkBytes { get; } = Knob.Of(1_200 << 10);
+
     public NodeId Self => self;
 
     public NodeRuntime Runtime => runtime;
@@ -120,6 +123,13 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     /// <summary>Starts work on the loop, after the caller's turn. Its failure is reported, and costs nothing else.</summary>
     public void Spawn(Func<Task> work) => Loop.Post(unused => _ = RunAsync(work), null);
+
+    /// <summary>Runs a step immediately or, for bulk messages, on another thread. Never call it on a strand.</summary>
+    internal ValueTask<TResult> RunStepAsync<TState, TResult>(bool isBulk, TState state, Func<TState, TResult> step) =>
+        isBulk ? new(OffloadAsync(state, step)) : new(step(state));
+
+    private Task<TResult> OffloadAsync<TState, TResult>(TState state, Func<TState, TResult> step) =>
+        runtime.Network.OffloadAsync(() => step(state));
 
     public void Report(Exception failure)
     {

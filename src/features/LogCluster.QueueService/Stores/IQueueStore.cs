@@ -29,6 +29,9 @@ internal interface IQueueStore
     /// <summary>Whether a fill or read is waiting for a download. The store wakes the leader when it completes.</summary>
     bool IsLoading => false;
 
+    /// <summary>Whether the next read is likely to be too large for the event loop.</summary>
+    bool HasBulkMessages => false;
+
     /// <summary>The leader epoch. With an offset, it identifies a message even after log truncation.</summary>
     int LeaderEpoch { get; }
 
@@ -48,9 +51,11 @@ internal interface IQueueStore
     /// <summary>
     /// Reads records in ascending order; a lost record yields null. The result ends early at the first unreadable record.
     /// </summary>
+    /// <remarks>The caller must release the messages.</remarks>
     List<AmqpMessage?> Read(List<OpenRecord> records);
 
     /// <summary>Lazily reads open messages in any order; a lost message yields null. Throws <see cref="IOException"/>.</summary>
+    /// <remarks>Each message is borrowed until the enumeration continues or ends.</remarks>
     IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets);
 
     /// <summary>Adds messages to a store in memory, and returns how many it had room for. A log gets its messages from producers.</summary>

@@ -37,6 +37,9 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private readonly MemoryCharge _memory;
     private readonly DeliveryWindow _window;
     private readonly Spill _spill;
+
+    /// <summary>The open records that have a lease to release.</summary>
+    private readonly HashSet<MemoryRecord> _pooled = [];
     private QueueDeclaration _declaration;
     private long _topologyVersion = -1;
     private int _peakCount;
@@ -116,8 +119,21 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         return messages;
     }
 
-    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) =>
-        offsets.Select(offset => (offset, MessageOf(_window.Find(offset))));
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets)
+    {
+        foreach (var offset in offsets)
+        {
+            var message = MessageOf(_window.Find(offset));
+            try
+            {
+                yield return (offset, message);
+            }
+            finally
+            {
+                message?.Release();
+            }
+        }
+    }
 
     public int Append(List<ReadOnlyMemory<byte>> contents) => contents.TakeWhile(bytes => TryAppend(new(bytes))).Count();
 
@@ -147,6 +163,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     public MarksHandover? Close()
     {
         _isClosed = true;
+        _pooled.ToList().ForEach(record => record.ReleaseContent());
         _spill.DeleteAll();
         Charge();
         return null;
@@ -162,7 +179,8 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     private AmqpMessage? MessageOf(OpenRecord? record) =>
         record is null || _isClosed
             ? null
-            : (record as MemoryRecord)?.Message ?? (_spill.Read(record.Offset) is { } bytes ? new AmqpMessage(bytes) : (AmqpMessage?)null);
+            : (record as MemoryRecord)?.Message.Retain()
+                ?? (_spill.Read(record.Offset) is { } bytes ? new AmqpMessage(bytes) : (AmqpMessage?)null);
 
     /// <summary>
     /// Admits spilled messages to the window if fewer than the wanted number are available. Returns true if another call would admit more.
@@ -219,7 +237,10 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         }
         else if (!HasBacklog && HasRoom(message.MemoryBytes))
         {
-            Admit(new MemoryRecord(EndOffset, facts, message));
+            var record = new MemoryRecord(EndOffset, facts, message.Retain(), _pooled);
+            if (BodyPool.IsPooled(message.Bytes))
+                _pooled.Add(record);
+            Admit(record);
         }
         else
         {
@@ -251,10 +272,18 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private void Charge() => _memory.Set(_isClosed ? 0 : _window.ContentBytes + _window.SizeBytes + _spill.MemoryBytes);
 
-    private sealed class MemoryRecord(long offset, MessageFacts facts, AmqpMessage message) : OpenRecord(offset, SourceBatch.None, facts)
+    private sealed class MemoryRecord(long offset, MessageFacts facts, AmqpMessage message, HashSet<MemoryRecord> pooled)
+        : OpenRecord(offset, SourceBatch.None, facts)
     {
         public AmqpMessage Message => message;
 
         public override int ResidentBytes => Facts.SizeBytes;
+
+        public override void ReleaseContent()
+        {
+            if (pooled.Count > 0)
+                pooled.Remove(this);
+            message.Release();
+        }
     }
 }

@@ -2,14 +2,12 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Publishing;
-using LogCluster.QueueService.Topologies;
 using LogCluster.Records;
 
 namespace LogCluster.QueueService.Stores;
 
 /// <summary>Reads the log of a durable queue as messages. Not thread-safe.</summary>
-internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
+internal sealed class MessageLog(SharePartition share, MessageBuffers buffers)
 {
     private const int RunRecordsMax = 256;
 
@@ -18,15 +16,52 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
     private SourceBatch? _located;
 
     /// <summary>Reads records in ascending order as messages, up to roughly the byte limit. A lost record yields null.</summary>
-    /// <returns>An entry for each leading record that was read; none if the log cannot be read.</returns>
+    /// <returns>An entry for each leading record that was read; none if the log cannot be read. The caller releases them.</returns>
     public List<AmqpMessage?> Read(List<OpenRecord> records, long bytesMax)
     {
-        if (share.Log.Read(records) is not { } data)
-            return [];
+        var found = new List<AmqpMessage?>(records.Count);
+        while (found.Count < records.Count && bytesMax > 0 && buffers.Take(records[found.Count].Offset) is { } cached)
+        {
+            found.Add(cached);
+            bytesMax -= cached.Bytes.Length;
+        }
+
+        try
+        {
+            if (found.Count < records.Count && bytesMax > 0)
+                ReadRest(records, found, bytesMax);
+            return found;
+        }
+        catch
+        {
+            found.ForEach(static message => message?.Release());
+            throw;
+        }
+    }
+
+    private void ReadRest(List<OpenRecord> wanted, List<AmqpMessage?> found, long bytesMax)
+    {
+        if (share.Log.Read(found.Count == 0 ? wanted : wanted[found.Count..]) is not { } data)
+            return;
         using var region = data.Region;
-        using var copy = region is null ? null : new PooledBuffer(region.Length);
-        region?.CopyTo(0, copy!.Span);
-        return Decode(copy is null ? data.Memory.Span : copy.Span, records, bytesMax);
+        if (region is null)
+        {
+            Decode(data.Memory.Span, wanted, found, bytesMax);
+            return;
+        }
+
+        var large = buffers.Begin(region.Length);
+        using var small = large.IsEmpty ? new PooledBuffer(region.Length) : null;
+        try
+        {
+            var bytes = small is null ? large : small.Span;
+            region.CopyTo(0, bytes);
+            Decode(bytes, wanted, found, bytesMax);
+        }
+        finally
+        {
+            buffers.Complete(isVerified: false);
+        }
     }
 
     /// <summary>Lazily reads offsets in any order; a missing offset yields null. Throws <see cref="IOException"/>.</summary>
@@ -37,8 +72,15 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
             var messages = RunFrom(offsets, next) is [_, ..] run ? Read(run, MessageReadBytes) : [null];
             if (messages.Count == 0)
                 throw Unreadable();
-            foreach (var message in messages)
-                yield return (offsets[next++], message);
+            try
+            {
+                foreach (var message in messages)
+                    yield return (offsets[next++], message);
+            }
+            finally
+            {
+                messages.ForEach(static message => message?.Release());
+            }
         }
     }
 
@@ -77,13 +119,12 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
         return offset >= header.BaseOffset ? _located : null;
     }
 
-    private List<AmqpMessage?> Decode(ReadOnlySpan<byte> batches, List<OpenRecord> wanted, long bytesMax)
+    private void Decode(ReadOnlySpan<byte> batches, List<OpenRecord> wanted, List<AmqpMessage?> found, long bytesMax)
     {
-        var found = new List<AmqpMessage?>(wanted.Count);
         foreach (var batch in new RecordBatchEnumerator(batches))
         {
             if (!IsSound(batch, wanted[found.Count].Offset))
-                return found;
+                return;
             using var records = new RecordReader(batch);
             while (records.MoveNext())
             {
@@ -92,20 +133,19 @@ internal sealed class MessageLog(AmqpQueue queue, SharePartition share)
                     found.Add(null);
                 if (found.Count < wanted.Count && wanted[found.Count].Offset == record.Offset)
                 {
-                    found.Add(MessageRecords.ToMessage(record, queue.Name));
+                    found.Add(buffers.ToMessage(record, batch.Header));
                     bytesMax -= found[^1]!.Value.Bytes.Length;
                 }
 
                 if (found.Count == wanted.Count || bytesMax <= 0)
-                    return found;
+                    return;
             }
 
             if (records.Fault != RecordFault.None)
-                return found;
+                return;
         }
 
         found.AddRange(new AmqpMessage?[wanted.Count - found.Count]);
-        return found;
     }
 
     private bool IsSound(in RecordBatchView batch, long offset)

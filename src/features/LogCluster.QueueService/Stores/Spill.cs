@@ -72,16 +72,24 @@ internal sealed class Spill(AmqpContext node, Principal? user)
     }
 
     /// <summary>Reads a spilled message, or returns null if it is corrupt. Throws <see cref="IOException"/>.</summary>
+    /// <remarks>The caller releases the result with <see cref="BodyPool.Release"/>.</remarks>
     public ReadOnlyMemory<byte>? Read(long offset)
     {
         var (part, position, sizeBytes) = Find(offset);
-        var entry = new byte[sizeBytes];
-        var isSound =
-            part.File.Read(position, entry) == sizeBytes
-            && BinaryPrimitives.ReadUInt32BigEndian(entry.AsSpan(20)) == Crc32C.Compute(entry.AsSpan(HeaderBytes));
-        if (!isSound)
-            return null;
-        return entry.AsMemory(HeaderBytes);
+        var entry = node.Budgets.Bodies.Rent(sizeBytes);
+        try
+        {
+            var isSound =
+                part.File.Read(position, entry.Span) == sizeBytes
+                && BinaryPrimitives.ReadUInt32BigEndian(entry.Span[20..]) == Crc32C.Compute(entry.Span[HeaderBytes..]);
+            if (!isSound)
+                return null;
+            return BodyPool.Retain(entry[HeaderBytes..]);
+        }
+        finally
+        {
+            BodyPool.Release(entry);
+        }
     }
 
     /// <summary>Deletes the files whose messages are all done, also those behind an open message.</summary>

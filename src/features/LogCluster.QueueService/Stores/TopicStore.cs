@@ -13,7 +13,7 @@ namespace LogCluster.QueueService.Stores;
 /// </summary>
 internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpContext node) : IQueueStore, IOffsetWaiter
 {
-    private readonly MessageLog _messages = new(queue, share);
+    private readonly MessageBuffers _buffers = new(queue, node);
     private Action _wake = null!;
 
     /// <summary>The registration that wakes the leader at the next record.</summary>
@@ -39,6 +39,11 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     public int LeaderEpoch => share.Epoch.Value;
 
     public long EndOffset => Log.LogEndOffset;
+
+    /// <summary>Until the first read, the size of a short log shows whether its messages are large.</summary>
+    public bool HasBulkMessages => _buffers.HasReadBulk ?? Log.SizeBytes > node.BulkBytes * Math.Max(1, Log.LogEndOffset);
+
+    private MessageLog Messages => field ??= new(share, _buffers);
 
     private PartitionLog Log => share.Source.Log;
 
@@ -69,12 +74,12 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
         // Behind a backlog a new record matters only if it may overtake, or make the queue too long.
         if (window.AvailableCount <= request.Count || window.Settings is { Length: not null } or { Scan.PriorityMax: > 0 })
             WatchRecords();
-        return share.Fill(request);
+        return share.Fill(request with { Buffers = _buffers });
     }
 
-    public List<AmqpMessage?> Read(List<OpenRecord> records) => _messages.Read(records, long.MaxValue);
+    public List<AmqpMessage?> Read(List<OpenRecord> records) => Messages.Read(records, long.MaxValue);
 
-    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) => _messages.Read(offsets);
+    public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) => Messages.Read(offsets);
 
     public int Append(List<ReadOnlyMemory<byte>> contents) => 0;
 
@@ -83,7 +88,9 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public async Task<bool> StoreAsync() => await share.StoreAsync() == ErrorCode.None;
 
-    public long Maintain()
+    public long Maintain() => Math.Min(_buffers.Evict(node.MonotonicMs), TrimWhenDue());
+
+    private long TrimWhenDue()
     {
         if (!queue.Record.OwnsTopic)
             return long.MaxValue;
@@ -100,6 +107,7 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     public MarksHandover? Close()
     {
         _watch?.Dispose();
+        _ = _buffers.Evict(long.MaxValue);
         // The holders in its window end with this leader.
         share.Close();
         return share.Handover();

@@ -81,6 +81,9 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public bool IsInMemory => record.Topic.Length == 0;
 
+    /// <summary>The user whose share of the queue memory budget is charged.</summary>
+    public Principal MemoryUser => Options.Declaration.Declarer ?? Tenants.UserOf(Record.Resource);
+
     /// <summary>Whether this is the hidden queue of a delayed exchange.</summary>
     public bool IsDelayQueue => record.DelayedExchange.Length > 0;
 

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using System.Text.Unicode;
+using LogCluster.Core.Buffers;
 
 namespace LogCluster.Protocol.Amqp;
 
@@ -9,6 +10,8 @@ namespace LogCluster.Protocol.Amqp;
 /// <code>
 /// exchange (short string) | routing key (short string) | origin (octet) | size (3 octets) | properties | body
 /// </code>
+/// A large message is a lease on a <see cref="BodyPool"/> buffer, as are its slices and properties. A method only borrows a message unless
+/// it documents otherwise, and calls <see cref="Retain"/> to use it after returning.
 /// </summary>
 internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 {
@@ -55,12 +58,14 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
     }
 
     /// <summary>Allocates a message buffer and writes the head. The caller fills in the body.</summary>
-    public static byte[] Allocate(ReadOnlySpan<byte> route, ReadOnlySpan<byte> properties, int bodyBytes)
+    /// <param name="pool">Provides the buffer, which the caller must then release; null for an ordinary array.</param>
+    public static Memory<byte> Allocate(ReadOnlySpan<byte> route, ReadOnlySpan<byte> properties, int bodyBytes, BodyPool? pool = null)
     {
-        var bytes = new byte[route.Length + sizeof(int) + properties.Length + bodyBytes];
-        route.CopyTo(bytes);
-        BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(route.Length), properties.Length);
-        properties.CopyTo(bytes.AsSpan(route.Length + sizeof(int)));
+        var sizeBytes = route.Length + sizeof(int) + properties.Length + bodyBytes;
+        var bytes = pool?.Rent(sizeBytes) ?? new byte[sizeBytes];
+        route.CopyTo(bytes.Span);
+        BinaryPrimitives.WriteInt32BigEndian(bytes.Span[route.Length..], properties.Length);
+        properties.CopyTo(bytes.Span[(route.Length + sizeof(int))..]);
         return bytes;
     }
 
@@ -72,8 +77,8 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
     )
     {
         var bytes = Allocate(route, properties.Bytes.Span, body.Length);
-        bytes[route.Length] = (byte)origin;
-        body.CopyTo(bytes.AsSpan(bytes.Length - body.Length));
+        bytes.Span[route.Length] = (byte)origin;
+        body.CopyTo(bytes.Span[^body.Length..]);
         return new(bytes);
     }
 
@@ -93,6 +98,28 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         {
             return null;
         }
+    }
+
+    /// <summary>Returns the same message under a new lease, which the caller must release.</summary>
+    public AmqpMessage Retain() => new(BodyPool.Retain(Bytes));
+
+    /// <inheritdoc cref="BodyPool.Release"/>
+    public void Release() => BodyPool.Release(Bytes);
+
+    /// <summary>Returns a message that needs no lease, by copying a pooled one. Use it only where garbage does not matter.</summary>
+    public AmqpMessage Unpooled() => BodyPool.IsPooled(Bytes) ? new(Bytes.ToArray()) : this;
+
+    /// <summary>Returns only the head, which can be edited without copying the body. It shares this lease.</summary>
+    public AmqpMessage WithoutBody() => new(Head);
+
+    /// <summary>Copies this head and a body into a new message, which the caller must release.</summary>
+    public AmqpMessage WithBody(ReadOnlySpan<byte> body, BodyPool pool)
+    {
+        var head = Head.Span;
+        var bytes = pool.Rent(head.Length + body.Length);
+        head.CopyTo(bytes.Span);
+        body.CopyTo(bytes.Span[head.Length..]);
+        return new(bytes);
     }
 
     public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span, Origin);

@@ -18,18 +18,20 @@ public static class RecordBatchValidator
     /// <param name="records">The records field of one partition: exactly one batch. An incomplete batch after it is ignored.</param>
     /// <param name="produceVersion">The version of the Produce request; pass the newest for batches of the broker itself.</param>
     /// <param name="wallClockMs">The broker's wall clock, to check timestamps.</param>
+    /// <param name="trustsChecksum">This process has just calculated the checksum from the same memory.</param>
     public static ValidatedBatch Validate(
         Memory<byte> records,
         BatchValidationOptions options,
         AppendOrigin origin,
         int produceVersion,
-        long wallClockMs
+        long wallClockMs,
+        bool trustsChecksum = false
     )
     {
         ArgumentNullException.ThrowIfNull(options);
         var rejected = FindBatch(records.Span, produceVersion, out var batch);
         if (rejected is null)
-            rejected = CheckIntegrity(batch, options, origin) ?? CheckHeader(batch.Header, options, origin);
+            rejected = CheckIntegrity(batch, options, origin, trustsChecksum) ?? CheckHeader(batch.Header, options, origin);
         if (rejected is { } verdict)
             return verdict;
 
@@ -75,13 +77,20 @@ public static class RecordBatchValidator
         };
     }
 
-    private static ValidatedBatch? CheckIntegrity(in RecordBatchView batch, BatchValidationOptions options, AppendOrigin origin)
+    private static ValidatedBatch? CheckIntegrity(
+        in RecordBatchView batch,
+        BatchValidationOptions options,
+        AppendOrigin origin,
+        bool trustsChecksum
+    )
     {
         if (origin == AppendOrigin.Client && batch.BaseOffset != 0)
             return ValidatedBatch.Rejected(ErrorCode.InvalidRecord, $"A producer's base offset must be 0, not {batch.BaseOffset}.");
         if (batch.SizeBytes > options.MessageBytesMax)
             return TooLarge(batch.SizeBytes, options);
-        return batch.IsCrcValid() ? null : ValidatedBatch.Rejected(ErrorCode.CorruptMessage, "The checksum of the record batch is wrong.");
+        return trustsChecksum || batch.IsCrcValid()
+            ? null
+            : ValidatedBatch.Rejected(ErrorCode.CorruptMessage, "The checksum of the record batch is wrong.");
     }
 
     private static ValidatedBatch? CheckHeader(in RecordBatchHeader header, BatchValidationOptions options, AppendOrigin origin)

@@ -76,7 +76,14 @@ public sealed class LeaderAppends
         }
 
         var (validation, wallClockMs) = (_partition.Settings.Validation, _context.WallClockMs);
-        using var batch = RecordBatchValidator.Validate(records, validation, AppendOrigin.Client, produceVersion, wallClockMs);
+        using var batch = RecordBatchValidator.Validate(
+            records,
+            validation,
+            AppendOrigin.Client,
+            produceVersion,
+            wallClockMs,
+            writer.IsLocal
+        );
         if (!batch.IsValid)
         {
             var mayBeSetting = batch.Error == ErrorCode.MessageTooLarge || batch.RecordErrors.Count > 0;

@@ -63,7 +63,8 @@ public interface IBatchCondition
 /// <summary>The sender of a batch, as an <see cref="IRecordRule"/> sees it.</summary>
 /// <param name="Author">Owns the work that the records start; null for nobody.</param>
 /// <param name="IsNode">The cluster writes in its own name.</param>
-public readonly record struct BatchWriter(Caller? Author, bool IsNode);
+/// <param name="IsLocal">This process has built the batch, so its checksum needs no verification.</param>
+public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLocal = false);
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>
 public sealed class ThrottledPartitions : IEquatable<ThrottledPartitions>

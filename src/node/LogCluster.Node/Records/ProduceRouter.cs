@@ -66,6 +66,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length)
         {
             LeavesHeadroom = batch.LeavesHeadroom,
+            IsLocal = batch.IsLocal,
         };
         await local.AppendPaidAsync(sender, call);
         await local.AcknowledgeAsync(call, TimeoutMs);
@@ -97,4 +98,7 @@ public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> B
 {
     /// <inheritdoc cref="ProduceCall.LeavesHeadroom"/>
     public bool LeavesHeadroom { get; init; }
+
+    /// <summary>The caller has just built the batch, so a leader in this process does not verify its checksum.</summary>
+    public bool IsLocal { get; init; }
 }

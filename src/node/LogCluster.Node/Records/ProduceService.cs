@@ -63,7 +63,7 @@ public sealed class ProduceService(
     {
         call.StartedAt = node.Time.GetTimestamp();
         call.User = sender?.Caller.Principal;
-        call.Writer = new(StandingWork.AsOwner(sender?.Caller, node.Authorizer.Policy is not null), IsNode: sender is null);
+        call.Writer = new(StandingWork.AsOwner(sender?.Caller, node.Authorizer.Policy is not null), IsNode: sender is null, call.IsLocal);
         if (sender is not null)
             Authorize(sender.Value, call);
         var transaction = ProducedTransaction.Find(call, node.Partitions, config);
@@ -256,6 +256,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     /// <summary>The <see cref="DiskHeadroom"/> may refuse the records with KAFKA_STORAGE_ERROR.</summary>
     public bool LeavesHeadroom { get; init; }
+
+    /// <inheritdoc cref="RoutedBatch.IsLocal"/>
+    internal bool IsLocal { get; init; }
 
     internal BatchWriter Writer { get; set; }
 

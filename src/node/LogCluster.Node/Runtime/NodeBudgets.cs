@@ -81,6 +81,9 @@ public sealed record NodeBudgets(
     /// <summary>For the responses of other nodes, until this node's gateway has joined them. When it runs low, fetches get less.</summary>
     public required MemoryBudget GatewayParts { get; init; }
 
+    /// <summary>The memory of large queue messages. Its users charge the budgets above.</summary>
+    public required BodyPool Bodies { get; init; }
+
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -143,6 +146,7 @@ public sealed record NodeBudgets(
             Backup = new("backup", memoryBytes / 16),
             Schemas = new("schemas", memoryBytes / 8),
             Groups = new("groups", memoryBytes / 4) { Spare = new("growth of groups", memoryBytes / 16) },
+            Bodies = new(idleBytesMax: Math.Min(ResponseBytesMax, memoryBytes / 16)),
             CompactionBytesMax = memoryBytes / 8,
             RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000),
         };

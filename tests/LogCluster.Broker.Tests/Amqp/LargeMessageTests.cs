@@ -1,0 +1,119 @@
+using System.Text;
+using LogCluster.Broker.Tests.Support;
+
+namespace LogCluster.Broker.Tests.Amqp;
+
+/// <summary>Tests pooled bodies and pipelined writes. Released memory is poisoned, so an early release changes a body.</summary>
+public sealed class LargeMessageTests
+{
+    private const string ReplyQueue = "amq.rabbitmq.reply-to";
+
+    [Theory]
+    [InlineData(1, 70_000)]
+    [InlineData(2, 300_000)]
+    [InlineData(3, 2_200_000)]
+    public void Bodies_survive_fan_out_requeues_and_dead_lettering_and_are_released(int node, int bytes)
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(node, async channel =>
+        {
+            var (publisher, bodies) = (await cluster.OpenAmqpAsync(1), Bodies(2, bytes));
+            await channel.DeclareAsync("dead");
+            await channel.DeclareAsync(
+                "jobs",
+                new()
+                {
+                    ["x-queue-type"] = "quorum",
+                    ["x-dead-letter-exchange"] = "",
+                    ["x-dead-letter-routing-key"] = "dead",
+                }
+            );
+            await channel.DeclareAsync("temporary", exclusive: true);
+            await channel.DeclareAsync("unread", exclusive: true);
+            foreach (var queue in new[] { "jobs", "temporary", "unread" })
+                await channel.BindAsync(queue, "amq.fanout");
+            await channel.ConsumeAsync("jobs", prefetch: 1);
+            await Task.WhenAll(bodies.Select(body => publisher.PublishAsync("amq.fanout", "", body)));
+            for (var i = 0; i < 2 * bodies.Count; i++)
+            {
+                var delivery = await channel.NextAsync();
+                Assert.Contains(Encoding.UTF8.GetString(delivery.Content!.Body), bodies);
+                channel.Reject(delivery, requeue: !delivery.Has("redelivered"));
+            }
+
+            await cluster.Delay(TimeSpan.FromSeconds(2));
+            Assert.Equal(bodies, await channel.DrainAsync("dead"));
+            Assert.Equal(bodies, await channel.DrainAsync("temporary"));
+            await channel.CallAsync("queue.delete", "unread");
+            await ExpectReleasedAsync(cluster, 1, 2, 3);
+        });
+    }
+
+    [Fact]
+    public void Returned_rewritten_and_rejected_publishes_release_their_bodies()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            var (body, server) = (Bodies(1, 200_000)[0], await cluster.OpenAmqpAsync(2));
+            await channel.PublishAsync("", "nowhere", body, mandatory: true);
+            Assert.Equal(body, Encoding.UTF8.GetString((await channel.NextAsync()).Content!.Body));
+            await channel.ConsumeAsync(ReplyQueue, noAck: true);
+            await channel.PublishAsync("", await channel.DeclareAsync("calls"), body, new() { ["reply-to"] = ReplyQueue });
+            var call = (await server.GetAsync("calls"))!;
+            await server.PublishAsync("", call["reply-to"], Encoding.UTF8.GetString(call.Content!.Body));
+            Assert.Equal(body, Encoding.UTF8.GetString((await channel.NextAsync()).Content!.Body));
+            Assert.Equal(404, await channel.PublishAsync("missing", "", body).RefusalAsync());
+            await ExpectReleasedAsync(cluster, 1, 2, 3);
+        });
+    }
+
+    [Fact]
+    public void Large_batches_do_not_wait_for_each_others_replication()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.FillAsync(await channel.DeclareAsync("scans"), "first");
+            cluster.World.Links.Quality = new(DelayMsMin: 50, DelayMsMax: 50, LossPercent: 0);
+            var started = cluster.World.Now;
+            await channel.FillAsync("scans", Bodies(10, 150_000));
+            Assert.InRange((cluster.World.Now - started).TotalMilliseconds, 0, 10 * 2 * 50);
+        });
+    }
+
+    [Theory]
+    [InlineData(50)]
+    [InlineData(90)]
+    [InlineData(130)]
+    public void A_failover_neither_duplicates_nor_reorders_pipelined_batches(int killAfterMs)
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async first =>
+        {
+            await first.DeclareAsync("scans");
+            var leader = cluster
+                .Image.Topics.Values.Single(topic => topic.Name.EndsWith("scans", StringComparison.Ordinal))
+                .Partitions[0]
+                .Leader.Value;
+            var (channel, bodies) = (await cluster.OpenAmqpAsync((leader % 3) + 1), Bodies(16, 150_000));
+            await channel.FillAsync("scans", bodies[0]);
+            cluster.World.Links.Quality = new(DelayMsMin: 20, DelayMsMax: 20, LossPercent: 0);
+            var filling = channel.FillAsync("scans", bodies[1..]);
+            await cluster.Delay(TimeSpan.FromMilliseconds(killAfterMs));
+            cluster.Kill(leader);
+            await filling;
+            Assert.Equal(bodies, await channel.DrainAsync("scans"));
+            await ExpectReleasedAsync(cluster, (leader % 3) + 1);
+        });
+    }
+
+    private static List<string> Bodies(int count, int bytes) =>
+        [.. Enumerable.Range(0, count).Select(seed => new Random(seed).GetHexString(bytes))];
+
+    private static async Task ExpectReleasedAsync(TestCluster cluster, params int[] nodes)
+    {
+        await cluster.Delay(TimeSpan.FromSeconds(2));
+        Assert.All(nodes, node => Assert.Equal(0, cluster.Node(node).Budgets!.Bodies.LeasedBytes));
+    }
+}
