@@ -182,6 +182,10 @@ public sealed class RegistryApiTests
         broker.Run(async node =>
         {
             await node.ExpectAsync($"'kafka-cluster':'{broker.Node.ClusterId}'", "GET /v1/metadata/id");
+            await node.ExpectAsync(
+                $"{{'version':'{typeof(BrokerNode).Assembly.GetName().Version!.ToString(3)}','commitId':",
+                "GET /v1/metadata/version"
+            );
             await node.RefusesAsync(40401, "POST /subjects/a", Body("'int'"));
             await node.RefusesAsync(42201, "POST /subjects/a/versions", Body("'Missing'"));
         });

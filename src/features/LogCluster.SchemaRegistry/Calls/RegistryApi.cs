@@ -12,6 +12,8 @@ namespace LogCluster.SchemaRegistry.Calls;
 /// </summary>
 internal static class RegistryApi
 {
+    private static string? Version => typeof(RegistryApi).Assembly.GetName().Version?.ToString(fieldCount: 3);
+
     /// <summary>Returns whether a successful response stays valid, so that a stale cache may serve the request.</summary>
     public static bool IsLasting(CallContext call) => call is { Method: "GET", Path: ["schemas", "ids" or "guids", _] };
 
@@ -62,6 +64,7 @@ internal static class RegistryApi
         {
             ("GET" or "POST", []) => new JsonObject(),
             ("GET", ["v1", "metadata", "id"]) => ScopeOf(call.ClusterId),
+            ("GET", ["v1", "metadata", "version"]) => new JsonObject { ["version"] = Version, ["commitId"] = "unknown" },
             ("GET", ["contexts"]) => new JsonArray((JsonNode)"."),
             ("GET", ["schemas"]) => reads.Schemas(),
             ("GET", ["schemas", "types"]) => new JsonArray(SchemaSource.JsonFormat, SchemaSource.ProtobufFormat, SchemaSource.AvroFormat),
