@@ -104,4 +104,29 @@ public sealed class SchemasTests
         );
         (await logctl.RunAsync("schemas list --schema-registry registry")).Failed(2, "HOST:PORT");
     }
+
+    [Fact]
+    public async Task Health_reports_a_broker_without_the_registry()
+    {
+        await using var cluster = await BrokerCluster.StartAsync(2, id => id == 1 ? ["schema.registry.listener=127.0.0.1:0"] : []);
+        var logctl = new Logctl(cluster.Bootstrap);
+        await logctl.LinesAsync("topics create _schemas --partitions 1 --replicas 2 --config cleanup.policy=compact");
+        await ExpectFindingAsync(logctl, "Broker 2 has no schema.registry.listener");
+    }
+
+    [Fact]
+    public async Task Health_reports_a_topic_that_the_registry_cannot_take_over()
+    {
+        await using var node = await BrokerProcess.StartAsync("schema.registry.listener=127.0.0.1:0");
+        var logctl = new Logctl(node.Bootstrap);
+        await logctl.LinesAsync("topics create _schemas --partitions 1 --config cleanup.policy=compact");
+        await logctl.LinesAsync(
+            "produce _schemas -K =",
+            """{"keytype":"SCHEMA","subject":":.other:a","version":1,"magic":1}={"id":1,"schema":"\"int\""}"""
+        );
+        await ExpectFindingAsync(logctl, "The schema registry rejects requests");
+    }
+
+    private static Task ExpectFindingAsync(Logctl logctl, string finding) =>
+        Wait.UntilAsync(async () => string.Join(' ', (await logctl.RunAsync("health")).Lines).Contains(finding, StringComparison.Ordinal));
 }
