@@ -18,6 +18,9 @@ internal static class RestorePointCodec
     /// <summary>The maximum payload size; a larger length means corruption. A million committed offsets need about 10 MB.</summary>
     private const int BytesMax = 128 << 20;
 
+    /// <summary>The maximum message size after decompression, which is enough for about three million committed offsets.</summary>
+    private const int PlainBytesMax = 256 << 20;
+
     private static ReadOnlySpan<byte> Magic => "LCB1"u8;
 
     private static ReadOnlySpan<byte> SignedMagic => "LCB2"u8;
@@ -25,13 +28,16 @@ internal static class RestorePointCodec
     /// <param name="sign">Returns the signature of the gzipped message; null for the format of 0.10.0.</param>
     public static byte[] Encode(RestorePoint point, Func<ReadOnlyMemory<byte>, byte[]>? sign = null)
     {
+        var plain = VersionPrefix.Encode(point);
         using var output = new MemoryStream();
         output.Position = HeaderBytes;
         using (var packing = new GZipStream(output, CompressionLevel.Fastest, leaveOpen: true))
-            packing.Write(VersionPrefix.Encode(point));
+            packing.Write(plain);
         output.Write(sign?.Invoke(output.GetBuffer().AsMemory(HeaderBytes..(int)output.Length)));
         var bytes =
-            output.Length <= BytesMax ? output.ToArray() : throw new IOException("the state of the cluster is too large for a point");
+            output.Length <= BytesMax && plain.Length <= PlainBytesMax
+                ? output.ToArray()
+                : throw new IOException("the state of the cluster is too large for a point");
         (sign is null ? Magic : SignedMagic).CopyTo(bytes);
         BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(LengthAt), bytes.Length - HeaderBytes);
         BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(ChecksumAt), Crc32C.Compute(bytes.AsSpan(HeaderBytes)));
@@ -49,13 +55,29 @@ internal static class RestorePointCodec
     public static (RestorePoint Point, ReadOnlyMemory<byte> Signed, byte[] Signature)? Decode(ReadOnlySpan<byte> header, byte[] rest)
     {
         var length = rest.Length - (header.StartsWith(SignedMagic) ? SignatureBytes : 0);
-        if (length < 0 || Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
+        if (length < sizeof(uint) || Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
             return null;
-        using var unpacking = new GZipStream(new MemoryStream(rest, 0, length), CompressionMode.Decompress);
-        using var plain = new MemoryStream();
-        unpacking.CopyTo(plain);
-        return VersionPrefix.Decode<RestorePoint>(plain.GetBuffer().AsMemory(0, (int)plain.Length)) is { } point
+        return VersionPrefix.Decode<RestorePoint>(Decompress(rest, length)) is { } point
             ? (point, rest.AsMemory(0, length), rest[length..])
             : null;
+    }
+
+    /// <summary>Decompresses exactly the size that the gzip trailer states (RFC 1952); empty if that is wrong or too large.</summary>
+    private static byte[] Decompress(byte[] payload, int length)
+    {
+        var sizeBytes = BinaryPrimitives.ReadUInt32LittleEndian(payload.AsSpan(length - sizeof(uint)));
+        if (sizeBytes > PlainBytesMax)
+            return [];
+        using var unpacking = new GZipStream(new MemoryStream(payload, 0, length), CompressionMode.Decompress);
+        var plain = new byte[sizeBytes];
+        try
+        {
+            unpacking.ReadExactly(plain);
+            return unpacking.ReadByte() < 0 ? plain : [];
+        }
+        catch (Exception e) when (e is InvalidDataException or EndOfStreamException)
+        {
+            return [];
+        }
     }
 }
