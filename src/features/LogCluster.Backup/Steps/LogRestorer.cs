@@ -3,6 +3,7 @@ using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using LogCluster.SchemaRegistry;
+using LogCluster.Storage;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Steps;
@@ -18,12 +19,18 @@ internal sealed class LogRestorer
     /// </summary>
     private const long RestoredProducerBit = 1L << 52;
 
+    /// <summary>The timestamp of the abort markers in a skipped gap, by which a later step finds the gap.</summary>
+    private const long GapTimestampMs = -1;
+
     private static readonly TimeSpan ReplicationTimeout = TimeSpan.FromSeconds(10);
 
     private readonly BackupContext _node;
     private readonly SavedPartition _saved;
     private readonly Partition _partition;
     private readonly LeaderEpoch _epoch;
+
+    /// <summary>The producers whose open transaction spans a gap without room for its abort marker; null before an append.</summary>
+    private HashSet<long>? _inDoubt;
 
     public LogRestorer(BackupContext node, Uuid targetId, SavedPartition saved)
     {
@@ -56,7 +63,7 @@ internal sealed class LogRestorer
         if (EndOffset < _saved.EndOffset)
             throw new IOException($"the new leader of {_partition.TopicPartition} lacks records");
         if (_node.Failpoints.AbortsOpenTransactions)
-            AbortTransactions(long.MaxValue);
+            AbortTransactions(long.MaxValue, _node.Runtime.WallClockMs);
         if (reservedSchemaId > 0)
             ReserveSchemaId(reservedSchemaId);
         if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))
@@ -95,7 +102,12 @@ internal sealed class LogRestorer
         CheckLeading();
         // The lost offsets may include an abort marker. Without it, the producer's next commit would expose the aborted records.
         if (extent.Pack.Length == 0)
-            AbortTransactions(extent.EndOffset);
+        {
+            AbortTransactions(extent.EndOffset, GapTimestampMs);
+            _inDoubt = null;
+        }
+
+        _inDoubt ??= FindInDoubt();
         while (!batches.IsEmpty && HeaderOf(batches) is var known && known.NextOffset <= Math.Max(EndOffset, _saved.StartOffset))
             batches = batches[known.SizeBytes..];
         if (!batches.IsEmpty)
@@ -103,11 +115,23 @@ internal sealed class LogRestorer
         var bytesMax = Math.Min(AppendBytesMax, _partition.Log.Config.SegmentBytes);
         while (!batches.IsEmpty)
         {
+            if (HeaderOf(batches) is var marker && EndsInDoubt(marker))
+            {
+                var producerId = marker.ProducerId | RestoredProducerBit;
+                var open = _partition.Log.GetProducers().First(producer => producer.ProducerId == producerId);
+                SkipTo(marker.BaseOffset);
+                AppendAbort(producerId, marker.ProducerEpoch, open.CoordinatorEpoch, _node.Runtime.WallClockMs);
+                _inDoubt.Remove(producerId);
+                batches = batches[marker.SizeBytes..];
+                continue;
+            }
+
             // The offsets of one append must fit into one segment.
             var (length, offsetMax) = (0, HeaderOf(batches).BaseOffset + int.MaxValue);
             while (
                 length < batches.Length
                 && HeaderOf(batches[length..]) is var next
+                && !EndsInDoubt(next)
                 && (length == 0 || (length + next.SizeBytes <= bytesMax && next.LastOffset < offsetMax))
             )
             {
@@ -155,21 +179,44 @@ internal sealed class LogRestorer
         }
     }
 
-    private void AbortTransactions(long belowOffset)
+    /// <summary>Returns whether a batch is the marker of a transaction that may contain aborted records, and so must not commit.</summary>
+    private bool EndsInDoubt(in RecordBatchHeader header) =>
+        header.IsControl && _inDoubt!.Contains(header.ProducerId | RestoredProducerBit);
+
+    /// <summary>Reads from the log which open transactions began before a skipped gap, so the result survives a failover.</summary>
+    private HashSet<long> FindInDoubt()
+    {
+        if (RestoreOrigin.Of(_partition.TopicPartition.Topic, _node.Image) is not { HasGaps: true })
+            return [];
+        var (producers, gapOffset) = (_partition.Log.GetProducers(), -1L);
+        if (producers.Min(producer => producer.TransactionFirstOffset) is not { } firstOffset)
+            return [];
+        using var cursor = new LogCursor(_partition.Log, firstOffset);
+        while (cursor.MoveNext())
+        {
+            if (cursor.Header is { IsControl: true, MaxTimestampMs: GapTimestampMs })
+                gapOffset = cursor.Header.BaseOffset;
+        }
+
+        BackupContext.Check(cursor.Error);
+        return [.. producers.Where(producer => producer.TransactionFirstOffset < gapOffset).Select(producer => producer.ProducerId)];
+    }
+
+    private void AbortTransactions(long belowOffset, long timestampMs)
     {
         foreach (var open in _partition.Log.GetProducers().Where(producer => producer.TransactionFirstOffset is not null))
         {
             if (EndOffset >= belowOffset)
                 return;
-            using var marker = new RecordBatchBuilder { BaseOffset = EndOffset, LeaderEpoch = _epoch };
-            new EndTransactionMarker(IsCommit: false, Math.Max(0, open.CoordinatorEpoch)).AppendTo(
-                marker,
-                open.ProducerId,
-                open.Epoch,
-                _node.Runtime.WallClockMs
-            );
-            Append(marker.Build());
+            AppendAbort(open.ProducerId, open.Epoch, open.CoordinatorEpoch, timestampMs);
         }
+    }
+
+    private void AppendAbort(long producerId, short producerEpoch, int coordinatorEpoch, long timestampMs)
+    {
+        using var marker = new RecordBatchBuilder { BaseOffset = EndOffset, LeaderEpoch = _epoch };
+        new EndTransactionMarker(IsCommit: false, Math.Max(0, coordinatorEpoch)).AppendTo(marker, producerId, producerEpoch, timestampMs);
+        Append(marker.Build());
     }
 
     private void Append(Memory<byte> batches)
