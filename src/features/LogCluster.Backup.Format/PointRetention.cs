@@ -18,6 +18,9 @@ public sealed record PointRetention(StoredPoint Newest, long SteadyMs, long Keep
         var point = Newest.Point;
         // The last complete copy of a topic never expires.
         HashSet<long> needed = [.. inUse, point.CompleteMs, .. point.Topics.Select(topic => topic.TimeMs)];
+        // The last copy of a lagging topic may be much older than its deletion or truncation.
+        needed.UnionWith(point.Deleted.Where(item => IsRecent(item.LostAtMs)).Select(item => item.TimeMs));
+        needed.UnionWith(point.Losses.Where(loss => IsRecent(loss.LostAtMs)).Select(loss => loss.TimeMs));
         HashSet<long> pinned = [.. point.PinnedTimes];
         var (oldest, firstRecent) = (FindLastOlder(names, KeepMs), FindLastOlder(names, DayMs));
         return
@@ -38,6 +41,9 @@ public sealed record PointRetention(StoredPoint Newest, long SteadyMs, long Keep
             return SteadyMsOf(name) / periodMs == SteadyMsOf(names[index - 1]) / periodMs;
         }
     }
+
+    /// <summary>Returns whether a steady time is within the retention period; false for 0, which means unknown.</summary>
+    public bool IsRecent(long steadyMs) => steadyMs != 0 && SteadyMs - steadyMs < KeepMs;
 
     /// <summary>Returns the round from which all objects are retained, because a delayed restore point may still reference them.</summary>
     public RoundId FindHorizon(List<RestorePointName> names) => names[FindLastOlder(names, Math.Min(KeepMs, DayMs))].Round;

@@ -62,27 +62,50 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
 
     /// <summary>
     /// Returns whether this cluster's own backup serves a request that names a shared repository. A replacement cluster's backup does not:
-    /// it is newer than all others, and contains no records that the cluster lacks.
+    /// it is newer than all others, and contains no records that the cluster lacks. If it does contain such records, they may come
+    /// from a client that connected before the restore, so the operator must choose while a predecessor's topics are missing too.
     /// </summary>
-    private async Task<bool> PrefersOwnAsync(BackupArchive own, long othersNewestMs)
+    private async Task<bool> PrefersOwnAsync(
+        BackupArchive own,
+        List<(BackupArchive Archive, RestorePointName Newest)> others,
+        string listed
+    )
     {
         if (RestoreOrigin.OfIncomplete(node.Image).FirstOrDefault() is { } interrupted)
             return interrupted.BackupId == own.Id;
+        var trial = new RestorePointSelector(node, request, []);
+        if (await trial.TryChooseAsync(own) is not { } chosen)
+            return false;
+        var filled = chosen.Topics.FindAll(topic => topic.Partitions.Exists(saved => saved.EndOffset > 0));
+        var wanted = filled.FindAll(topic => request.NewName.Length > 0 || node.Image.FindTopic(topic.Id) is null);
+        if (others.Exists(one => one.Newest.TimeMs > trial._names[0].TimeMs))
+            return wanted.Count > 0 || filled.Exists(topic => RestoreOrigin.Of(topic.Name, node.Image) is null);
+        if (wanted.TrueForAll(topic => topic.IsRestored))
+            return wanted.Count > 0;
+        foreach (var (archive, _) in others)
+        {
+            if ((await trial.TryChooseAsync(archive))?.Topics.Exists(IsOnlyInPredecessor) == true)
+                throw new InvalidDataException(
+                    $"several backups contain matching topics; choose one with --backup: {listed}, {own.Id} (this cluster's own)"
+                );
+        }
+
+        return true;
+
+        bool IsOnlyInPredecessor(SavedTopic old) =>
+            !RestoreOrigin.IsPresent(old.Name, old.Id, node.Image)
+            && !chosen.Topics.Exists(topic => topic.Id == old.Id || (topic.Name == old.Name && topic.IsRestored));
+    }
+
+    private async Task<Selection?> TryChooseAsync(BackupArchive archive)
+    {
         try
         {
-            var trial = new RestorePointSelector(node, request, []);
-            return (await trial.ChooseAsync(own)).Topics.Exists(topic =>
-                topic.Partitions.Exists(saved => saved.EndOffset > 0)
-                && (
-                    request.NewName.Length > 0
-                    || node.Image.FindTopic(topic.Id) is null
-                    || (othersNewestMs > trial._names[0].TimeMs && RestoreOrigin.Of(topic.Name, node.Image) is null)
-                )
-            );
+            return await ChooseAsync(archive);
         }
         catch (InvalidDataException)
         {
-            return false;
+            return null;
         }
     }
 
@@ -102,7 +125,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
         var own = new BackupArchive(repository, node.BackupId);
         if (
             request.Address.Length == 0
-            || (found.Count > others.Count && (others.Count == 0 || await PrefersOwnAsync(own, others.Max(one => one.Newest.TimeMs))))
+            || (found.Count > others.Count && (others.Count == 0 || await PrefersOwnAsync(own, others, listed)))
         )
         {
             if (

@@ -24,7 +24,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
             .ExceptBy(_after.Exchanges.Select(one => one.Id), one => one.Id);
         if (exchanges.Select(one => one.Name).ToList() is [_, ..] names)
             next.Losses.Add(new() { Text = $"Deleted exchanges: {Excerpt.OfNames(names)}", TimeMs = previous.TimeMs });
-        next.Deleted = [.. previous.Deleted.Concat(FindDeleted()).Where(item => item.TimeMs >= oldestMs)];
+        next.Deleted = [.. previous.Deleted.Concat(FindDeleted(steadyMs)).Where(item => item.TimeMs >= oldestMs)];
         next.Losses.RemoveAll(loss => loss.TimeMs < (loss.BackupId.Length == 0 ? oldestMs : steadyMs - keepMs));
         List<long> pinned =
         [
@@ -50,6 +50,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
                     Text = $"The log of {after.Name} was truncated and has lost records",
                     Topic = after.Name,
                     TimeMs = before.TimeMs,
+                    LostAtMs = steadyMs,
                 }
             );
         // An application that trims in every round must not pin every restore point.
@@ -65,7 +66,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
         }
     }
 
-    private List<DeletedItem> FindDeleted()
+    private List<DeletedItem> FindDeleted(long steadyMs)
     {
         // Clients delete auto-delete queues routinely, which must not pin restore points.
         var temporary = _before.Queues.Where(queue => queue is { IsAutoDelete: true, OwnsTopic: true }).Select(queue => queue.TopicId);
@@ -81,6 +82,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
                 TopicId = topic.Id,
                 Topic = topic.Name,
                 TimeMs = topic.TimeMs,
+                LostAtMs = steadyMs,
                 SizeBytes = topic.Partitions.Sum(one => one.SizeBytes),
             }),
             .. queues.Select(queue => new DeletedItem
@@ -90,6 +92,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
                 VirtualHost = queue.VirtualHost,
                 Topic = queue.Topic,
                 TimeMs = previous.TimeMs,
+                LostAtMs = steadyMs,
             }),
         ];
     }
