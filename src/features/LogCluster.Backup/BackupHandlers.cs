@@ -26,7 +26,7 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.ReadGroupOffsets, request => Coordinators.ReadGroupOffsetsAsync(request.Shard));
         AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
         AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
-        AddStep(RpcCalls.ReadAllGroupOffsets, request => Coordinators.ReadAllGroupOffsetsAsync(request.Shards));
+        AddStep(RpcCalls.ReadAllGroupOffsets, request => Coordinators.ReadAllGroupOffsetsAsync(request));
         AddStep(RpcCalls.PauseCommits, request => Coordinators.PauseCommitsAsync(request));
         AddStep(RpcCalls.ResumeCommits, request =>
             Task.FromResult(new ResumeCommitsResponse { WasPaused = Node.Transactions.Commits.Resume(request.LeaseId) })

@@ -19,6 +19,7 @@ namespace LogCluster.Backup.Rounds;
 /// that step 1 has read.
 /// Commits are paused while the committed offsets and the ends are read, after the markers of earlier commits. So a transaction is entirely
 /// inside the restore point or entirely outside. Brokers of 0.10.0 cannot pause, so this requires a finalized cluster.
+/// To keep the pause short, all offsets are read before it, and only the groups that transactions have changed are read again.
 /// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
 /// </summary>
 internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, CommitPause pause, RestorePoint previous, long timeMs)
@@ -45,10 +46,13 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
 
         var (second, unmarked) = (first, stuck);
         var pauses = node.IsFinalized && node.Failpoints.PausesCommits;
+        var unpaused = pauses ? await steps.ReadGroupOffsetsAsync(first, since: new()) : new();
         if (pauses)
             unmarked = ByTopic(await pause.RunAsync(first, [.. stuck.Select(topic => topic.Key)], CaptureAsync));
         else
             await CaptureAsync();
+        var reread = _point.Positions.Select(one => one.Group).ToHashSet(StringComparer.Ordinal);
+        _point.Positions.AddRange(unpaused.Positions.Where(one => !reread.Contains(one.Group)));
         // A schema is registered before its first record, so its mark must come after those of the records.
         await MarkAsync(second, RpcCalls.CaptureEndOffsets, only: RegistryCall.Topic);
         var last = await node.FetchImageAsync();
@@ -79,7 +83,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
 
         async Task CaptureAsync()
         {
-            _point.Positions = await steps.ReadGroupOffsetsAsync(first);
+            _point.Positions = pauses
+                ? (await steps.ReadGroupOffsetsAsync(first, unpaused)).Positions
+                : await steps.ReadGroupOffsetsAsync(first);
             _hasProgress = true;
             second = await node.FetchImageAsync();
             if (!pauses)
@@ -144,6 +150,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
                     Id = topic.Id,
                     ReplicationFactor = (short)topic.Partitions[0].ReplicationFactor,
                     TimeMs = before.TimeMs,
+                    IsRestored = RestoreOrigin.Of(topic.Name, image) is not null,
                     Partitions = [.. before.Partitions],
                     Indexes = before.Indexes,
                     Extents = [.. before.Extents],

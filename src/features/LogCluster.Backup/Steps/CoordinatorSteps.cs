@@ -14,12 +14,16 @@ internal sealed class CoordinatorSteps(BackupContext node)
     private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
-    public async Task<SavedOffsetList> ReadGroupOffsetsAsync(int shard)
+    public async Task<SavedOffsetList> ReadGroupOffsetsAsync(int shard) =>
+        new() { Positions = (await ReadGroupOffsetsAsync(shard, markerOffset: -1)).Positions };
+
+    private async Task<GroupOffsetsResponse> ReadGroupOffsetsAsync(int shard, long markerOffset)
     {
-        var positions = await node.Groups.ListPositionsAsync(shard) ?? throw NotReady(SystemTopic.Offsets, shard);
+        var listed = await node.Groups.ListPositionsAsync(shard, markerOffset) ?? throw NotReady(SystemTopic.Offsets, shard);
         return new()
         {
-            Positions = positions.ConvertAll(one => new SavedPosition
+            Shards = [new() { Shard = shard, MarkerOffset = listed.MarkerEndOffset }],
+            Positions = listed.Positions.ConvertAll(one => new SavedPosition
             {
                 Group = one.GroupId,
                 Topic = one.Partition.Topic,
@@ -71,8 +75,11 @@ internal sealed class CoordinatorSteps(BackupContext node)
     }
 
     /// <summary>Returns the committed offsets in several partitions of <c>__consumer_offsets</c>.</summary>
-    public async Task<SavedOffsetList> ReadAllGroupOffsetsAsync(List<int> shards) =>
-        new() { Positions = [.. (await shards.Select(ReadGroupOffsetsAsync).InOrderAsync()).SelectMany(shard => shard.Positions)] };
+    public async Task<GroupOffsetsResponse> ReadAllGroupOffsetsAsync(GroupOffsetsRequest request) =>
+        Combine(await request.Shards.Select(cursor => ReadGroupOffsetsAsync(cursor.Shard, cursor.MarkerOffset)).InOrderAsync());
+
+    public static GroupOffsetsResponse Combine(IReadOnlyCollection<GroupOffsetsResponse> parts) =>
+        new() { Positions = [.. parts.SelectMany(part => part.Positions)], Shards = [.. parts.SelectMany(part => part.Shards)] };
 
     private async Task<AwaitMarkersResponse> AwaitMarkersAsync(int shard, TimeSpan timeout, List<string> stuckTopics)
     {

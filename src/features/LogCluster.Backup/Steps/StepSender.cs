@@ -61,14 +61,27 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
     }
 
     /// <summary>Reads the committed offsets of all groups.</summary>
-    public async Task<List<RestorePoint.SavedPosition>> ReadGroupOffsetsAsync(MetadataImage image)
+    public async Task<List<RestorePoint.SavedPosition>> ReadGroupOffsetsAsync(MetadataImage image) =>
+        node.IsFinalized
+            ? (await ReadGroupOffsetsAsync(image, since: new())).Positions
+            : [.. (await SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets)).SelectMany(list => list.Positions)];
+
+    /// <summary>Reads the committed offsets of the groups that transactions have changed. It requires a finalized cluster.</summary>
+    /// <param name="since">An earlier response from the same leaders. An empty response selects all groups.</param>
+    public async Task<GroupOffsetsResponse> ReadGroupOffsetsAsync(MetadataImage image, GroupOffsetsResponse since)
     {
-        var lists = node.IsFinalized
-            ? await SendToLeadersAsync(image.FindTopic(SystemTopic.Offsets.Name), RpcCalls.ReadAllGroupOffsets, shards =>
-                new() { Shards = shards }
-            )
-            : await SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets);
-        return [.. lists.SelectMany(list => list.Positions)];
+        var cursors = since.Shards.ToDictionary(end => end.Shard, end => end.MarkerOffset);
+        var parts = await SendToLeadersAsync(image.FindTopic(SystemTopic.Offsets.Name), RpcCalls.ReadAllGroupOffsets, shards =>
+            new()
+            {
+                Shards = shards.ConvertAll(shard => new GroupOffsetsRequest.ShardCursor
+                {
+                    Shard = shard,
+                    MarkerOffset = cursors.GetValueOrDefault(shard, -1),
+                }),
+            }
+        );
+        return CoordinatorSteps.Combine(parts);
     }
 
     /// <summary>Sends a step to a broker, which may be this one.</summary>

@@ -120,7 +120,7 @@ public static class RpcCalls
         new(RpcId.PauseCommits, ClusterAction, BulkBytes, StepSeconds, Idempotent);
     public static RpcCall<CommitLeaseRequest, ResumeCommitsResponse> ResumeCommits { get; } =
         new(RpcId.ResumeCommits, ClusterAction, SmallBytes, StepSeconds, Idempotent);
-    public static RpcCall<ShardsRequest, SavedOffsetList> ReadAllGroupOffsets { get; } =
+    public static RpcCall<GroupOffsetsRequest, GroupOffsetsResponse> ReadAllGroupOffsets { get; } =
         new(RpcId.ReadAllGroupOffsets, ClusterAction, SmallBytes, StepSeconds, Idempotent);
     public static RpcCall<RestoreExtentsRequest, RestoreExtentsResponse> RestoreExtents { get; } =
         new(RpcId.RestoreExtents, ClusterAction, BulkBytes, 2 * TransferSeconds, Idempotent);

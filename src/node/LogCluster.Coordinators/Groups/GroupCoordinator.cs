@@ -413,9 +413,10 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         return _shards.HasRoom(groupId, LimitKeys.Offsets, newCount, other => other.Table.OffsetCounts);
     }
 
-    /// <summary>All committed offsets in a partition of <c>__consumer_offsets</c>; null if this node cannot serve it now.</summary>
-    public Task<List<GroupPosition>?> ListPositionsAsync(int shard) =>
-        _shards.RunAsync(shard, (machine, _) => machine.ListPositions(), _ => null, settings.CommitTimeout, mayWrite: false);
+    /// <summary>Lists committed offsets in a partition of <c>__consumer_offsets</c>; null if this node cannot serve it now.</summary>
+    /// <param name="markerOffset">Selects the groups with a transaction marker at or after this log offset; -1 selects all.</param>
+    public Task<ShardPositions?> ListPositionsAsync(int shard, long markerOffset) =>
+        _shards.RunAsync(shard, (machine, _) => machine.ListPositions(markerOffset), _ => null, settings.CommitTimeout, mayWrite: false);
 
     /// <summary>Commits offsets for topics that are being restored. They must fit into one batch.</summary>
     public Task<ErrorCode> RestorePositionsAsync(string groupId, IReadOnlyList<GroupPosition> positions) =>

@@ -172,12 +172,15 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     }
 
     /// <summary>The reply depends on everything that has been applied.</summary>
-    public Decision<List<GroupPosition>?> ListPositions() =>
-        (
-            from entry in _table.All
+    public Decision<ShardPositions?> ListPositions(long markerOffset)
+    {
+        var positions =
+            from entry in _table.MarkerEndOffset > markerOffset ? _table.All : []
+            where entry.MarkerEndOffset > markerOffset
             from one in entry.Offsets.All
-            select new GroupPosition(entry.Id, new(one.Topic, one.Partition), one.Offset.TopicId, one.Offset.Offset, one.Offset.Metadata)
-        ).ToList();
+            select new GroupPosition(entry.Id, new(one.Topic, one.Partition), one.Offset.TopicId, one.Offset.Offset, one.Offset.Metadata);
+        return new ShardPositions([.. positions], _table.MarkerEndOffset);
+    }
 
     /// <summary>The group may have members, because none can have read these partitions yet.</summary>
     public Decision<ErrorCode> RestorePositions(string groupId, IEnumerable<GroupPosition> positions)

@@ -39,6 +39,9 @@ internal sealed class GroupTable
     /// <summary>The offset after the last record that removed a group. A reply that a group does not exist depends on it.</summary>
     public long RemovalEndOffset { get; private set; }
 
+    /// <summary>The offset after the last transaction marker that ended pending offsets.</summary>
+    public long MarkerEndOffset { get; private set; }
+
     public GroupEntry? Find(string groupId) => _groups.GetValueOrDefault(groupId);
 
     /// <summary>Adds a group that has no record yet. Its first generation or its first offsets make it durable.</summary>
@@ -68,7 +71,7 @@ internal sealed class GroupTable
         OffsetCounts.Clear();
         Pending.Clear();
         Resets.Clear();
-        RemovalEndOffset = 0;
+        RemovalEndOffset = MarkerEndOffset = 0;
     }
 
     /// <summary>
@@ -127,7 +130,7 @@ internal sealed class GroupTable
             var entry = GetOrAdd(key.GroupId);
             if (end.IsCommit && (entry.Offsets.Find(key.Topic, key.Partition)?.RecordOffset ?? -1) < offset.RecordOffset)
                 SetOffset(entry, key, offset);
-            entry.CommitsEndOffset = end.Offset + 1;
+            MarkerEndOffset = entry.MarkerEndOffset = entry.CommitsEndOffset = end.Offset + 1;
             Charge(entry);
             RemoveIfEmpty(entry);
         }
@@ -279,6 +282,9 @@ internal sealed class GroupEntry(string id)
 
     /// <summary>The offset after the last record of its committed offsets.</summary>
     public long CommitsEndOffset { get; set; }
+
+    /// <summary>The offset after the last transaction marker that ended pending offsets of this group.</summary>
+    public long MarkerEndOffset { get; set; }
 
     /// <summary>The last result of <see cref="Group.MeasureBytes"/>.</summary>
     public long GroupBytes { get; set; }

@@ -5,3 +5,7 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// <summary>A committed offset, as a backup saves and restores it.</summary>
 /// <param name="TopicId">Zero if it is not known.</param>
 public sealed record GroupPosition(string GroupId, TopicPartition Partition, Uuid TopicId, long Offset, string Metadata);
+
+/// <summary>Committed offsets from one partition of <c>__consumer_offsets</c>.</summary>
+/// <param name="MarkerEndOffset">The log offset after the last transaction marker that they reflect.</param>
+public sealed record ShardPositions(List<GroupPosition> Positions, long MarkerEndOffset);
