@@ -48,15 +48,27 @@ public sealed class BackupArchive(BackupRepository repository, string id)
         : CryptographicOperations.FixedTimeEquals(stored.Signature.Span, Sign(stored.Name, stored.Signed, key)) ? null
         : "the restore point was modified, or was signed with another key";
 
+    /// <summary>Returns a short value that identifies a key, and is as costly to reverse as a signature; empty without a key.</summary>
+    public string FingerprintOf(string key) =>
+        key.Length == 0 ? "" : Convert.ToHexString(Sign(new(new(0, 0), 0), default, key), 0, sizeof(int));
+
     /// <summary>Reads the first intact restore point among these; null if all are corrupt.</summary>
     /// <param name="damage">Gets the end of a sentence for each point that is skipped.</param>
-    public async Task<StoredPoint?> ReadFirstAsync(IEnumerable<RestorePointName> names, ICollection<string>? damage = null)
+    /// <param name="key">Also skips the restore points that this key has not signed; null accepts all.</param>
+    public async Task<StoredPoint?> ReadFirstAsync(
+        IEnumerable<RestorePointName> names,
+        ICollection<string>? damage = null,
+        string? key = null
+    )
     {
         foreach (var name in names)
         {
             try
             {
-                return await ReadAsync(name);
+                var stored = await ReadAsync(name);
+                if (key is null || FindSignatureFault(stored, key) is null)
+                    return stored;
+                damage?.Add($"{repository}/{PointsPrefix}{name} has no valid signature");
             }
             catch (InvalidDataException e)
             {

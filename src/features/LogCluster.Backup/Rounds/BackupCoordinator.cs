@@ -97,13 +97,15 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             // Both of the following steps delete data, so the restore point must be in the repository.
             Invariant.Check(ReferenceEquals(epoch.Newest, point) && !epoch.HasEnded);
             await _writer.MarkInitializedAsync(epoch.Address, epoch.Archive);
-            await ReleaseAsync(point);
+            await ReleaseAsync(point.Topics);
             Maintenance.StartIfDue(epoch, isStalled: false);
             return (point.CompleteMs == point.TimeMs, point.Topics.Find(topic => topic.Problem.Length > 0)?.Problem ?? "");
         }
         catch (Exception e) when (BackupContext.IsExpected(e))
         {
-            return (false, _problem = e.Message.TrimEnd('.'));
+            _problem = e.Message.TrimEnd('.');
+            await ReleaseAsync(copied: []);
+            return (false, _problem);
         }
     }
 
@@ -136,17 +138,19 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
 
         Maintenance.OnWritten(newest, point);
         again.ForEach(done => _copyAgain.TryDequeue(out _));
-        if (point.CompleteMs == point.TimeMs && !Maintenance.IsDamaged)
+        if (epoch.IsFinalized)
+            await _writer.MarkSignedAsync(epoch.Archive, epoch.SigningKey);
+        if (requestedCount > _servedCount && point.CompleteMs == point.TimeMs && await Maintenance.CheckNewestAsync(epoch))
             Volatile.Write(ref _servedCount, requestedCount);
         node.Log.LogBackupPointWritten(point.Topics.Count, epoch.Archive.Repository, new Duration(node.Time.GetElapsedTime(startedAt)));
         return point;
     }
 
-    /// <summary>Allows all brokers to remove the copied records. An unreachable broker retains them until the next round.</summary>
-    private Task ReleaseAsync(RestorePoint point)
+    /// <summary>Lets all brokers remove copied and deleted records. An unreachable broker retains them until the next round.</summary>
+    private Task ReleaseAsync(List<RestorePoint.SavedTopic> copied)
     {
         var logs =
-            from topic in point.Topics
+            from topic in copied
             from saved in topic.Partitions
             select new BackedUpOffsetsRequest.CopiedLog
             {

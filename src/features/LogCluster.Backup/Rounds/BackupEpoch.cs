@@ -18,6 +18,11 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     /// <summary>The number of restore points that one listing request returns. Each round pays for about one request.</summary>
     private const int NamesPerListing = 1_000;
 
+    /// <summary>
+    /// Clones that start together choose the same epoch number. A random first round below this limit gives their objects different names.
+    /// </summary>
+    private const int FirstRoundMax = 50_000_000;
+
     private volatile Head _head = new(null, new(), 0);
     private long _roundCount;
     private long _nextListedRound;
@@ -47,6 +52,9 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     /// <summary>The earliest time of a restore point; -1 without one.</summary>
     public long OldestMs { get; private set; } = -1;
 
+    /// <summary>The key that was in force for the last write of this epoch; empty for none.</summary>
+    public string SigningKey { get; private set; } = "";
+
     public bool HasEnded { get; set; }
 
     /// <summary>Whether the operator has stopped the backup since. That time must not age the restore points.</summary>
@@ -55,7 +63,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     private RoundId OldestRound { get; set; } = new(0, 0);
 
     /// <summary>
-    /// Starts an epoch from the newest readable restore point. The metadata offset makes its number unique among coordinators. If a clone
+    /// Starts an epoch from the newest authentic restore point. The metadata offset makes its number unique among coordinators. If a clone
     /// has written that restore point, the cluster starts a new backup instead, and leaves the shared one unchanged.
     /// </summary>
     public static async Task<BackupEpoch> BeginAsync(BackupContext node, BackupWriter writer, BackupEpoch? previous)
@@ -75,6 +83,19 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
         await node.FetchImageAsync();
         if (!node.IsCoordinator || node.BackupId != archive.Id)
             throw new IOException("another broker has taken over");
+        // The next restore point inherits offsets and extents from this one, so it would put a valid signature on a forgery.
+        if (
+            newest is not null
+            && !writer.IsForeign(point)
+            && writer.FindSigningKey(archive) is { } key
+            && archive.FindSignatureFault(newest, key) is { } fault
+        )
+        {
+            node.Log.LogBackupFailed($"{newest.Name} in {archive.Repository} is ignored, because {fault}");
+            newest = await archive.ReadFirstAsync(Enumerable.Reverse(names), key: key);
+            point = newest?.Point ?? new();
+        }
+
         if (writer.IsForeign(point))
         {
             await ChooseIdAsync();
@@ -99,6 +120,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
                     ? previous._head
                     : new(newest?.Name, point, node.Time.MonotonicMs() - gapMs),
             _candidates = candidates,
+            _roundCount = node.IsFinalized ? node.NextRandom(FirstRoundMax) : 0,
         };
         epoch.OnListed(names);
         if (epoch.IsFinalized)
@@ -177,9 +199,10 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             node.Config.BackupRetentionMs
         );
         var head = new Head(new(round, point.TimeMs), point, monotonicMs);
+        var key = node.Config.BackupKey ?? "";
         HasEnded = true;
-        await archive.WriteAsync(head.Name!, point, node.Config.BackupKey ?? "");
-        (HasEnded, _head) = (false, head);
+        await archive.WriteAsync(head.Name!, point, key);
+        (HasEnded, _head, SigningKey) = (false, head, key);
         if (oldestMs == point.TimeMs)
             OldestMs = oldestMs;
     }

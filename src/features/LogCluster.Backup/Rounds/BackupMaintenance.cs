@@ -103,6 +103,16 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             _damaged.TryRemove(key, out _);
     }
 
+    /// <summary>Returns whether all objects of the newest restore point exist. If not, the next rounds upload them again.</summary>
+    public async Task<bool> CheckNewestAsync(BackupEpoch epoch)
+    {
+        var (collector, newest) = (new GarbageCollector(epoch.Archive), epoch.Stored!);
+        await collector.MarkAsync([newest.Name], newest);
+        await collector.SweepAsync(horizon: null);
+        await ReportMissingAsync(collector, newest.Point);
+        return !IsDamaged;
+    }
+
     /// <summary>Starts a pass if one is due.</summary>
     /// <param name="isStalled">The round could not write to the repository. The pass then only frees space.</param>
     public void StartIfDue(BackupEpoch epoch, bool isStalled)
@@ -164,7 +174,9 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         await node.FetchImageAsync();
         if (!epoch.IsCurrent() || !names.Contains(newest.Name) || names[^1].Round.Epoch > epoch.Number)
             return null;
-        var retained = retention.Retain(names, await FindInUseAsync(epoch));
+        var running = await FindRunningAsync(epoch);
+        var resumable = RestoreOrigin.OfIncomplete(node.Image).Where(one => one.BackupId == epoch.Archive.Id).Select(one => one.TimeMs);
+        var retained = retention.Retain(names, running.Concat(resumable));
         Invariant.Check(retained.Contains(newest.Name));
         var dropped = names.Except(retained).ToList();
         await collector.DeletePointsAsync(dropped);
@@ -172,14 +184,20 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             epoch.OnListed(retained);
         await collector.MarkAsync(node.Failpoints.MarksOlderPoints ? retained : [newest.Name], newest);
         // A restore may have read a restore point just before its deletion. Its objects then stay until that restore ends.
-        var mustWait = (await FindInUseAsync(epoch))
+        // An interrupted restore does not count, because it cannot resume from a restore point that this repository lacks.
+        var mustWait = (await FindRunningAsync(epoch))
             .Except(retained.Select(name => name.TimeMs))
             .Any(timeMs => timeMs < newest.Name.TimeMs);
         await collector.SweepAsync(mustWait ? null : adjustHorizon(retention.FindHorizon(names)));
         MissingCount = collector.MissingCount + CountMissingPoints(retention, names);
-        foreach (var topic in newest.Point.Topics)
-            ReportDamage(topic, (await collector.FindDamagedAsync(topic)).Contains);
+        await ReportMissingAsync(collector, newest.Point);
         return collector.Problem;
+    }
+
+    private async Task ReportMissingAsync(GarbageCollector collector, RestorePoint point)
+    {
+        foreach (var topic in point.Topics)
+            ReportDamage(topic, (await collector.FindDamagedAsync(topic)).Contains);
     }
 
     /// <summary>Counts and logs the missing, unexpired restore points that contained the last copy of a deleted topic or queue.</summary>
@@ -187,17 +205,19 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     {
         var point = retention.Newest.Point;
         var lost = point
-            .Deleted.Where(item => item.TimeMs <= point.TimeMs && point.TimeMs - item.TimeMs < retention.KeepMs)
+            .Deleted.Where(item =>
+                retention.IsRecent(item.LostAtMs) || (item.TimeMs <= point.TimeMs && point.TimeMs - item.TimeMs < retention.KeepMs)
+            )
             .ExceptBy(names.Select(name => name.TimeMs), item => item.TimeMs)
             .ToList();
         lost.ForEach(item => node.Log.LogBackupFailed($"the last restore point of the deleted {item.Name} is missing from the repository"));
         return lost.Count;
     }
 
-    private async Task<List<long>> FindInUseAsync(BackupEpoch epoch)
+    /// <summary>Returns the times of the restore points that running restores are reading.</summary>
+    private async Task<List<long>> FindRunningAsync(BackupEpoch epoch)
     {
         var times = await _locks.ListAsync(epoch.Archive);
-        times.AddRange(RestoreOrigin.OfIncomplete(node.Image).Where(one => one.BackupId == epoch.Archive.Id).Select(one => one.TimeMs));
         return restoringMs() is { } timeMs ? [.. times, timeMs] : times;
     }
 

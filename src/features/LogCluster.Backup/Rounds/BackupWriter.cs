@@ -13,6 +13,8 @@ internal sealed class BackupWriter(BackupContext node)
     /// <summary>The number of recent writers to remember, in case a delayed restore point of theirs appears.</summary>
     private const int WriterCountMax = 16;
 
+    private string _lastKey = "";
+
     public Uuid Id { get; } = node.NewId();
 
     public string CopyId => node.Config.RemoteLogStorageCopyId ?? "";
@@ -33,6 +35,23 @@ internal sealed class BackupWriter(BackupContext node)
         )
             await ChangeAsync(ConfigOperation.Subtract, old);
     }
+
+    /// <summary>Records in the cluster metadata which key has signed the newest restore point; empty for none.</summary>
+    public async Task MarkSignedAsync(BackupArchive archive, string key)
+    {
+        if (archive.FingerprintOf(key) is var fingerprint && fingerprint != (node.Config.BackupFingerprint ?? ""))
+            await node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.FingerprintKey, fingerprint));
+        _lastKey = key;
+    }
+
+    /// <summary>
+    /// Returns the key that has signed this cluster's newest restore point. Null if that restore point is unsigned, as before the upgrade
+    /// is finalized, or if its key was replaced before this process used it.
+    /// </summary>
+    public string? FindSigningKey(BackupArchive archive) =>
+        Array.Find([node.Config.BackupKey ?? "", _lastKey], key =>
+            key.Length > 0 && archive.FingerprintOf(key) == node.Config.BackupFingerprint
+        );
 
     /// <summary>Records that a directory contains restore points. A bucket needs no such record, because it cannot be unmounted.</summary>
     public Task MarkInitializedAsync(string address, BackupArchive archive) =>

@@ -79,6 +79,12 @@ public sealed class BackupContext
             return Uuid.Random(Runtime.Random);
     }
 
+    internal int NextRandom(int limit)
+    {
+        lock (Runtime.Random)
+            return Runtime.Random.Next(limit);
+    }
+
     /// <summary>Returns whether an exception is a cluster or object store failure, and not a bug.</summary>
     internal static bool IsExpected(Exception failure) =>
         failure.IsControllerFault() || failure is InvalidDataException or ObjectDisposedException;

@@ -61,9 +61,11 @@ internal sealed class LogMarks(BackupContext node)
             await node.Failpoints.AfterEndMark(led.TopicPartition);
         });
 
-    /// <summary>Allows the replicas on this broker to remove the records that a written restore point contains.</summary>
+    /// <summary>Ends a round, even a failed one. Replicas may then remove deleted records, and those that the request names.</summary>
     public Task ReleaseAsync(BackedUpOffsetsRequest request)
     {
+        foreach (var log in node.Partitions.Directories.Online.SelectMany(directory => directory.Logs))
+            node.Partitions.Find(log.Partition.Topic, log.Partition.Partition)?.Backup.ReadOffset = long.MaxValue;
         foreach (var log in request.Logs)
         {
             if (node.Partitions.Find(log.TopicId, log.Partition) is { } replica)

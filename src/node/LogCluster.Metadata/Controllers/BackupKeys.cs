@@ -12,6 +12,7 @@ public static class BackupKeys
     public const string Prefix = "logcluster.backup.";
     public const string WritersKey = Prefix + "writers";
     public const string InitializedKey = Prefix + "initialized";
+    public const string FingerprintKey = Prefix + "fingerprint";
     public const string OriginKey = "restore.origin";
 
     /// <summary>The keys that only a restore gives a topic.</summary>
@@ -48,6 +49,7 @@ public static class BackupKeys
             .Append(MetadataImageRecords.BackupIdKey)
             .Append(WritersKey)
             .Append(InitializedKey)
+            .Append(FingerprintKey)
             .FirstOrDefault(key => old.GetValueOrDefault(key) != values.GetValueOrDefault(key))
             is { } changed
             ? new(ErrorCode.InvalidConfig, $"Only logctl backup and logctl restore change {changed}.")
