@@ -1,9 +1,16 @@
+using System.Buffers.Binary;
+using System.IO.Compression;
+using LogCluster.Backup.Format;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+using LogCluster.Rules;
 using LogCluster.Simulation.Buckets;
+using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -207,5 +214,178 @@ public sealed class BackupIntegrityTests
             await cluster.BackUpAsync();
             Assert.Equal(3, (await cluster.StatusAsync()).Topics.Count(topic => topic.TimeMs > 0));
         });
+    }
+
+    [Theory]
+    [InlineData("next round")]
+    [InlineData("restart")]
+    [InlineData("key change")]
+    [InlineData("deleted history")]
+    public void A_backup_does_not_continue_from_a_forged_restore_point(string occasion)
+    {
+        using var cluster = WithRecords(("logcluster.backup.key", "a key of the operator"));
+        Assert.Contains("logcluster.backup.fingerprint", cluster.Image.ConfigsOf(ConfigResource.AllBrokers).Keys, StringComparer.Ordinal);
+        Tamper(cluster, async (archive, name) =>
+        {
+            var (_, point) = await archive.ReadAsync(name);
+            point.Topics[0].Partitions[0].StartOffset = 2;
+            if (occasion == "deleted history")
+                cluster.KeysWith("/points/").ForEach(key => cluster.Bucket.Objects.Remove(key));
+            await archive.WriteAsync(new(new(name.Round.Epoch + 1, 1), name.TimeMs + 1), point, key: "");
+        });
+        if (occasion == "restart")
+            cluster.RestartWith(new());
+        cluster.Run(1, async connection =>
+        {
+            if (occasion == "key change")
+                await cluster.OperateAsync(BackupAction.Start, new() { Key = "the next key of the operator" });
+            await cluster.BackUpAsync();
+            Assert.Equal(3, (await cluster.RestoreAsync(TopicNamed(Name, "copy"))).Items[0].Offsets);
+            Assert.Equal(ValuesOf(0, 3), await connection.ReadCommittedAsync("copy"));
+        });
+    }
+
+    [Fact]
+    public void Finalizing_and_changing_the_key_upload_no_record_again()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.url", ""), ("logcluster.backup.key", "a key of the operator"));
+        TestRpc.UndoFinalize(cluster);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await cluster.BackUpAsync();
+            var update = new UpdateFeaturesRequest.FeatureUpdateKey
+            {
+                Feature = SupportedFeatures.Own.Name,
+                MaxVersionLevel = (short)ReleaseLevel.V011,
+            };
+            await connection.CallAsync(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version: 1);
+            await cluster.UntilAsync(() => cluster.Image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey("logcluster.backup.fingerprint"));
+        });
+        foreach (var key in new[] { "the next key of the operator", "", "a key of the operator" })
+        {
+            cluster.Overrides = _ => [("logcluster.backup.key", key)];
+            cluster.RestartWith(new());
+            cluster.Run(() => cluster.BackUpAsync());
+        }
+
+        cluster.Run(() => cluster.RestoreAsync(TopicNamed(Name, "copy")));
+        Assert.Single(cluster.KeysWith($"{cluster.Image.Topics[Name].Id}"));
+    }
+
+    [Theory]
+    [InlineData(257, 1)]
+    [InlineData(1, 257)]
+    public void A_decompression_bomb_counts_as_damage(int memberMebibytes, int memberCount)
+    {
+        using var cluster = WithRecords();
+        var (key, zeros) = (cluster.KeysWith("/points/")[^1], new byte[1 << 20]);
+        using var output = new MemoryStream();
+        output.Write([.. "LCB1"u8, .. new byte[8]]);
+        for (var member = 0; member < memberCount; member++)
+        {
+            using var gzip = new GZipStream(output, CompressionLevel.Fastest, leaveOpen: true);
+            gzip.Write(VersionPrefix.Encode(new RestorePoint()));
+            for (var count = 0; count < memberMebibytes; count++)
+                gzip.Write(zeros);
+        }
+
+        var bomb = cluster.Bucket.Objects[key] = output.ToArray();
+        BinaryPrimitives.WriteInt32BigEndian(bomb.AsSpan(4), bomb.Length - 12);
+        BinaryPrimitives.WriteUInt32BigEndian(bomb.AsSpan(8), Crc32C.Compute(bomb.AsSpan(12)));
+        var allocatedBytes = GC.GetAllocatedBytesForCurrentThread();
+        Tamper(cluster, (archive, name) => Assert.ThrowsAsync<InvalidDataException>(() => archive.ReadAsync(name)));
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - allocatedBytes, 0, 32 << 20);
+    }
+
+    [Fact]
+    public void Writers_with_the_same_epoch_use_different_object_names()
+    {
+        using var source = WithBackup(1);
+        using var twin = source.Successor(1);
+        var (one, other) = (FirstRoundOf(source), FirstRoundOf(twin));
+        Assert.Equal(one.Epoch, other.Epoch);
+        Assert.True(Math.Abs(one.Number - other.Number) > 1_000);
+
+        static RoundId FirstRoundOf(TestCluster cluster)
+        {
+            cluster.Run(() => cluster.BackUpAsync());
+            var id = cluster.Image.ConfigsOf(ConfigResource.AllBrokers)[MetadataImageRecords.BackupIdKey];
+            return RoundId.Of(Path.GetFileName(cluster.KeysWith($"{id}/points/")[0]))!;
+        }
+    }
+
+    [Fact]
+    public void The_second_offset_read_returns_only_the_groups_that_transactions_have_changed()
+    {
+        using var cluster = WithRecords();
+        cluster.Run(1, async connection =>
+        {
+            await connection.FindCoordinatorAsync("plain");
+            await connection.CommitAsync("plain", Name, (0, 1));
+            var (early, late) = (await connection.InitAsync("early"), await connection.InitAsync("late"));
+            await connection.CallAsync(TransactionRequests.Commit(late, "late", Name, 2), version: 5);
+            await connection.CallAsync(TransactionRequests.Commit(early, "early", Name, 1), version: 5);
+            var first = await CommitAndReadAsync(early, markerOffset: -1);
+            Assert.Equal(["early", "plain"], first.Positions.ConvertAll(one => one.Group));
+            await connection.CommitAsync("plain", Name, (0, 3));
+            Assert.True((await CommitAndReadAsync(late, first.Shards[0].MarkerOffset)).Positions is [{ Group: "late", Offset: 2 }]);
+
+            async Task<GroupOffsetsResponse> CommitAndReadAsync(TransactionalProducer producer, long markerOffset)
+            {
+                await connection.CallAsync(TransactionRequests.End(producer), TransactionRequests.EndVersion);
+                await cluster.Delay(TimeSpan.FromSeconds(1));
+                return (
+                    await new TestRpc(connection).CallAsync(
+                        RpcCalls.ReadAllGroupOffsets,
+                        new() { Shards = [new() { MarkerOffset = markerOffset }] }
+                    )
+                ).Response!;
+            }
+        });
+    }
+
+    [Fact]
+    public void Deleted_records_leave_the_disk_during_a_repository_outage()
+    {
+        using var cluster = WithRecords(("logcluster.backup.lag.ms", "2000"));
+        cluster.Run(1, async connection =>
+        {
+            cluster.Bucket.Faults = (_, isChange) => isChange ? BucketFault.Refuses : BucketFault.None;
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            cluster.Bucket.Faults = (_, _) => BucketFault.Refuses;
+            await cluster.FillAsync(3, 20);
+            await connection.TrimAsync(20);
+            await cluster.UntilAsync(() => cluster.LogOf(1).SegmentCount == 1);
+        });
+    }
+
+    private static TestCluster WithRecords(params (string Key, string Value)[] config)
+    {
+        var cluster = WithBackup(1, config);
+        cluster.Run(async () =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.BackUpAsync();
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+        });
+        return cluster;
+    }
+
+    /// <summary>Opens the backup from another machine, and passes the name of its newest restore point.</summary>
+    private static void Tamper(TestCluster cluster, Func<BackupArchive, RestorePointName, Task> action)
+    {
+        var machine = cluster.World.AddNode("forger");
+        var running = machine.Run(async () =>
+        {
+            using var store = cluster.Bucket.Open(machine);
+            var repository = new BackupRepository(BucketAddress.Parse(Address, ""), store, machine.Time, CancellationToken.None);
+            var (archive, name) = (await repository.FindBackupsAsync()).Single();
+            await action(archive, name);
+        });
+        cluster.World.RunUntil(running, TimeSpan.FromMinutes(1), "The forgery");
     }
 }

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Protocol;
@@ -205,5 +206,84 @@ public sealed class BackupMaintenanceTests
             cluster.Bucket.Objects.Remove(cluster.KeysWith("/locks/")[0]);
             await cluster.UntilAsync(() => cluster.KeysWith(".pack") is []);
         });
+    }
+
+    [Fact]
+    public void The_last_copy_of_a_lagging_topic_ages_from_its_deletion()
+    {
+        using var cluster = WithBackup(1, Brief);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreatePlainAsync();
+            await cluster.FillAsync(0, 3);
+            await cluster.BackUpAsync();
+            var id = $"{cluster.Image.Topics[Name].Id}";
+            cluster.Bucket.Faults = (key, isChange) =>
+                isChange && key.EndsWith(".pack", StringComparison.Ordinal) ? BucketFault.Refuses : BucketFault.None;
+            await cluster.FillAsync(3, 6);
+            await cluster.Delay(TimeSpan.FromSeconds(25));
+            await connection.DeleteTopicAsync(Name);
+            await cluster.Delay(TimeSpan.FromSeconds(12));
+            cluster.Bucket.Faults = (_, _) => BucketFault.None;
+
+            await cluster.RestoreAsync(TopicNamed(Name));
+            Assert.Equal(ValuesOf(0, 3), await cluster.ReadAsync());
+            await cluster.UntilAsync(() => cluster.KeysWith(id) is []);
+        });
+    }
+
+    [Fact]
+    public void An_incomplete_restore_from_the_previous_repository_does_not_stop_garbage_collection()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await LosePackAsync(cluster);
+            await cluster.RestoreAsync(TopicNamed(Name, "copy"), failing: "copy");
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = "s3://bucket/new", RetentionMs = 4_000 });
+            await cluster.UntilAsync(() => cluster.KeysWith(".pack").Count > 0);
+            await connection.DeleteTopicAsync(Name);
+            await cluster.UntilAsync(() => cluster.KeysWith(".pack") is []);
+        });
+    }
+
+    [Fact]
+    public void A_requested_restore_point_is_confirmed_only_after_lost_packs_are_uploaded_again()
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await LosePackAsync(cluster);
+            await cluster.BackUpAsync();
+            await connection.DeleteTopicAsync(Name);
+            await cluster.RestoreAsync(TopicNamed(Name));
+            Assert.Equal(ValuesOf(0, 3), await cluster.ReadAsync());
+        });
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Deleting_a_queue_pins_a_restore_point_unless_it_is_an_auto_delete_queue(bool isAutoDelete)
+    {
+        using var cluster = WithBackup(1, Brief[0]);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.CallAsync("queue.declare", "jobs", false, true, false, isAutoDelete, false, null);
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Contains((await cluster.StatusAsync()).Topics, topic => topic.TimeMs > 0);
+            await channel.CallAsync("queue.delete", "jobs");
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.Equal(!isAutoDelete, (await cluster.OperateAsync(BackupAction.List)).Points.Exists(point => point.IsPinned));
+        });
+    }
+
+    private static async Task LosePackAsync(TestCluster cluster)
+    {
+        await cluster.CreatePlainAsync();
+        await cluster.FillAsync(0, 3);
+        await cluster.BackUpAsync();
+        await cluster.Delay(TimeSpan.FromSeconds(5));
+        cluster.KeysWith(".pack").ForEach(key => cluster.Bucket.Objects.Remove(key));
     }
 }

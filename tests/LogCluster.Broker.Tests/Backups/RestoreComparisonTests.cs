@@ -2,6 +2,7 @@ using LogCluster.Backup.Format;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -42,13 +43,16 @@ public sealed class RestoreComparisonTests
         });
     }
 
-    [Fact]
-    public void The_own_backup_is_preferred_to_that_of_a_predecessor()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_own_backup_is_preferred_to_that_of_a_predecessor(bool backupsOverlap)
     {
         using var source = WithRecords();
-        using var target = source.Successor(1);
+        using var target = source.Successor(1, ("logcluster.backup.url", backupsOverlap ? Address : ""));
         target.Run(1, async connection =>
         {
+            await target.OperateAsync(BackupAction.Start, new() { Address = Address });
             await target.RestoreAsync(Everything());
             await target.FillAsync(9, 12);
             await target.BackUpAsync();
@@ -251,6 +255,111 @@ public sealed class RestoreComparisonTests
         };
         cluster.Run(() => cluster.RestoreAsync(TopicNamed(Name, "copy")));
         Assert.Equal(3, readCount);
+    }
+
+    [Theory]
+    [InlineData(0, -1)]
+    [InlineData(1, -1)]
+    [InlineData(1, 1_024)]
+    public void A_gap_with_room_for_too_few_markers_exposes_no_aborted_record(int abortedIndex, long bytesPerSecond)
+    {
+        using var cluster = WithBackup(1);
+        cluster.Run(1, async connection =>
+        {
+            await cluster.BackUpAsync();
+            await connection.CreateTopicAsync(Name);
+            TransactionalProducer[] open = [await BeginAsync(0, "0"), await BeginAsync(1, "1")];
+            await cluster.BackUpAsync();
+            await EndAsync(open[abortedIndex], isCommit: false);
+            await cluster.BackUpAsync();
+            // With a throttle, the restore step ends after this pack.
+            await cluster.FillAsync(0, 5);
+            await cluster.BackUpAsync();
+            await EndAsync(open[1 - abortedIndex], isCommit: true);
+            await EndAsync(await BeginAsync(abortedIndex, "next"), isCommit: true);
+            await EndAsync(await BeginAsync(abortedIndex, "last"), isCommit: true);
+            await cluster.BackUpAsync();
+
+            cluster.Bucket.Objects.Remove(cluster.KeysWith(".pack")[1]);
+            await connection.DeleteTopicAsync(Name);
+            await cluster.RestoreAsync(
+                new()
+                {
+                    Name = Name,
+                    SkipsDamage = true,
+                    BytesPerSecond = bytesPerSecond,
+                }
+            );
+            Assert.Equal(
+                ValuesOf(0, 5).Append("last"),
+                (await connection.ReadCommittedAsync(Name)).Where(value => value != "next"),
+                StringComparer.Ordinal
+            );
+
+            async Task<TransactionalProducer> BeginAsync(int index, string value)
+            {
+                var producer = await connection.InitAsync($"p{index}");
+                await connection.CallAsync(TransactionRequests.Produce(12, producer, Name, Uuid.Zero, value), version: 12);
+                return producer;
+            }
+
+            async Task EndAsync(TransactionalProducer producer, bool isCommit)
+            {
+                await connection.CallAsync(TransactionRequests.End(producer, isCommit), TransactionRequests.EndVersion);
+                await cluster.Delay(TimeSpan.FromSeconds(1));
+            }
+        });
+    }
+
+    [Fact]
+    public void The_records_of_an_early_client_do_not_hide_the_backup_of_a_predecessor()
+    {
+        using var source = WithRecords();
+        using var target = source.Successor(1, ("logcluster.backup.url", ""));
+        target.Run(1, async connection =>
+        {
+            await target.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await target.CreatePlainAsync();
+            await target.FillAsync(20, 21);
+            await target.BackUpAsync();
+            await connection.DeleteTopicAsync(Name);
+            await target.BackUpAsync();
+
+            var (request, id) = (Everything(), source.Image.ConfigsOf(ConfigResource.AllBrokers)[MetadataImageRecords.BackupIdKey]);
+            await connection.ExpectRefusalAsync(request, $"--backup: {id}");
+            request.BackupId = id;
+            await target.RestoreAsync(request);
+            Assert.Equal(ValuesOf(0, 9), await target.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void The_metrics_show_the_progress_and_the_result_of_a_restore()
+    {
+        using var cluster = WithRecords();
+        var meters = cluster.Meters[1] = new();
+        cluster.RestartWith(new());
+        cluster.Run(async () =>
+        {
+            var restoring = cluster.RestoreAsync(
+                new()
+                {
+                    Name = Name,
+                    NewName = "copy",
+                    BytesPerSecond = 1_024,
+                }
+            );
+            await cluster.UntilAsync(() => Read("completed.offsets") > 0);
+            Assert.Equal((1, 9 - Read("completed.offsets")), (Read("running"), Read("remaining.offsets")));
+            await restoring;
+            Assert.Equal((0, 9, 0, 0), (Read("running"), Read("completed.offsets"), Read("remaining.offsets"), Read("differences")));
+
+            cluster.KeysWith(".pack").ForEach(key => cluster.Bucket.Objects.Remove(key));
+            await cluster.RestoreAsync(TopicNamed(Name, "failed"), failing: "failed");
+            Assert.Equal(1, Read("differences"));
+        });
+
+        int Read(string name) => (int)meters.Read($"logcluster.restore.{name}");
     }
 
     /// <summary>Returns a cluster whose backup has three packs of three records.</summary>

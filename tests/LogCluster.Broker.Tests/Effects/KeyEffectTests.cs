@@ -38,7 +38,12 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Backups/BackedUpCluster.cs", ["logcluster.backup.url"]),
         (
             "LogCluster.Broker.Tests/Backups/BackupIntegrityTests.cs",
-            ["logcluster.backup.topics.include", "logcluster.backup.topics.exclude", "logcluster.backup.writers"]
+            [
+                "logcluster.backup.topics.include",
+                "logcluster.backup.topics.exclude",
+                "logcluster.backup.writers",
+                "logcluster.backup.fingerprint",
+            ]
         ),
         ("LogCluster.Broker.Tests/Backups/RestoreComparisonTests.cs", ["restore.origin"]),
         ("LogCluster.Broker.Tests/Backups/BackupAccessTests.cs", ["logcluster.backup.key"]),
