@@ -129,7 +129,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task Moved_dead_letters_go_back_to_the_queue_in_which_they_died()
+    public async Task Migrated_dead_letters_are_redriven_only_to_a_target_that_the_operator_names()
     {
         await using var node = await AmqpNodes.StartAsync(1);
         await using var client = await AmqpClient.ConnectAsync(node.UriOf(1));
@@ -137,7 +137,10 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
         await client.DeclareAsync("mails", new() { ["x-dead-letter-exchange"] = "", ["x-dead-letter-routing-key"] = "parked" });
         await PublishDeadAsync("mails");
         var redrive = new Tool(Executables.Logctl, "-b", node.Brokers.Bootstrap, "queues", "redrive", "parked", "--execute");
-        Assert.Contains("rejected", await redrive.OutputAsync());
+        Assert.Contains("publisher", (await redrive.TryAsync()).Errors);
+        Assert.Null(await client.GetAsync("mails"));
+        string[] named = ["deadletters", "redrive", "parked", "--origin", "mails", "--target", "mails", "--execute"];
+        Assert.Contains("rejected", await new Tool(Executables.Logctl, ["-b", node.Brokers.Bootstrap, .. named]).OutputAsync());
         await Wait.UntilAsync(async () => await client.GetAsync("mails") == "letter");
 
         await client.DeclareAsync("unrelated");

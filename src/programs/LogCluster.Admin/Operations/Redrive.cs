@@ -23,7 +23,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     private readonly ArrivedLetters _arrived = new();
 
     private TrustedOrigins? _trusted;
-    private bool _distrustsPublishers;
+
     private RefusedLetter? _firstRefused;
     private long _refusedCount;
     private long _sentCount;
@@ -57,8 +57,8 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
                 $"The origin of {Plural.Of(unknown, "record")} of {query.Topic} is unknown.",
                 AdminFault.OriginUnknown
             );
-        _distrustsPublishers = await admin.Acls.AreEnforcedAsync();
-        var unverifiedCount = _distrustsPublishers ? open.Sum(count => count.Unverified) : 0;
+
+        var unverifiedCount = open.Sum(count => count.Unverified);
         if (unverifiedCount > 0)
             open = [.. open.Select(count => count with { Count = count.Count - count.Unverified }).Where(count => count.Waiting > 0)];
         if (unverifiedCount > 0 && open is [])
@@ -82,7 +82,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
     {
         if (plan.Open.Count == 0)
             return 0;
-        _distrustsPublishers = target is null && await admin.Acls.AreEnforcedAsync();
+
         await _member.JoinAsync();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var heartbeats = KeepAliveAsync(stop.Token);
@@ -168,7 +168,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
             var letters = await new DeadLetterClient(admin).RestoreAsync(chunk, cancellation);
             letters.RemoveAll(_arrived.Contains);
             _goneCount += letters.RemoveAll(letter => letter.IsPointer);
-            var unverified = letters.FindAll(letter => _distrustsPublishers && letter.IsOriginFromPublisher);
+            var unverified = letters.FindAll(letter => target is null && letter.IsOriginFromPublisher);
             letters.RemoveAll(unverified.Contains);
             RequirePlanned(plan, letters);
             // A pointer makes the redrive read its origin, whatever the target is.
