@@ -10,12 +10,10 @@ using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp;
 
-/// <summary>RabbitMQ's two protocols on a broker: AMQP 0-9-1, and the management API. Both only call the service. Thread-safe.</summary>
+/// <summary>Serves the RabbitMQ management API on a broker, through the queue service. Thread-safe.</summary>
 public sealed class AmqpNode(QueueNode service)
 {
     private const int RetryPauseMs = 500;
-
-    public ISessionProtocol Protocol { get; } = new AmqpProtocol(service.Context, service.OpenFrontendAsync);
 
     /// <summary>Serves a call of the management API, with the rights of its caller.</summary>
     public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>

@@ -3,6 +3,7 @@ using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Networking;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -10,6 +11,7 @@ using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Stores;
@@ -40,6 +42,7 @@ public sealed class QueueNode : ILinkReceiver
 
     /// <summary>The restored topics whose queues must not expire yet.</summary>
     private readonly HashSet<Uuid> _unreleased = [];
+    private AclImage? _acls;
     private volatile bool _isRunning;
     private volatile bool _isDraining;
 
@@ -83,6 +86,9 @@ public sealed class QueueNode : ILinkReceiver
         _leadership.Apply(image, touched);
         _links.FollowMetadata();
         FollowReleases(image, touched);
+        if (!ReferenceEquals(_acls, image.Acls))
+            _frontend.Connections.All.ForEach(open => open.PostPermissionsChanged());
+        _acls = image.Acls;
         if (!_node.IsLive(_node.Self))
         {
             _frontend.Topology.OnFenced();
@@ -99,6 +105,10 @@ public sealed class QueueNode : ILinkReceiver
         _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP isolation", () => _frontend.Isolation.RunAsync(_frontend.Connections)));
         _cleaner.Start();
     }
+
+    /// <summary>Returns a listener protocol that serves each client with the first protocol that accepts its header.</summary>
+    public ISessionProtocol Serve(params IQueueProtocol[] protocols) =>
+        new ProtocolSelector(protocols, connection => new(connection, _node, OpenFrontendAsync));
 
     /// <summary>Refreshes the topology leadership after a log whose creation had failed becomes available.</summary>
     public void OnLogRecovered() => _leadership.Refresh();

@@ -155,6 +155,9 @@ public sealed partial class Connection : IDisposable
         return outcome;
     }
 
+    /// <summary>Switches the framing from the next frame on. Call it from <see cref="IFrameSession.ReceiveAsync"/>.</summary>
+    public void UseFraming(Framing framing) => _channel.UseFraming(framing);
+
     /// <summary>Whether the listener has users, and none of them is logged in on this connection.</summary>
     public bool NeedsLogin => Guard is { IsAdmitted: false };
 

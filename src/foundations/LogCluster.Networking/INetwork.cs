@@ -74,7 +74,7 @@ public interface IFrameChannel : IDisposable
     /// <summary>Whether received bytes are waiting to be read; false if unknown. Call it between frames, from the receiver.</summary>
     bool HasUnreadBytes => false;
 
-    /// <summary>Call it before the first frame. Without a call the channel has <see cref="Framing.Kafka"/>.</summary>
+    /// <summary>Sets the framing of later frames. Call it between frames. The default is <see cref="Framing.Kafka"/>.</summary>
     void UseFraming(Framing framing);
 
     /// <summary>From the next frame on, received frames acquire their memory from this budget.</summary>

@@ -49,6 +49,11 @@ public static class QueueHeaders
 
     /// <summary>True for the headers that tell an exchange when a message is due.</summary>
     public static bool IsTiming(string name) => name is DelayMs or DeliverAt or DelayLevel or Cron;
+
+    /// <summary>Returns whether a header records where the cluster or a redrive took a message from.</summary>
+    public static bool IsSetByCluster(string name) =>
+        name is RedriveOf or Origin or Relay or DeadTopic or DeadReason or DeadKeyless or CronAuthor
+        || name.StartsWith(DeadLetterPrefix, StringComparison.Ordinal);
 }
 
 /// <summary>One delivery of an exchange, as EXCHANGE:PARTITION:OFFSET:TARGET.</summary>

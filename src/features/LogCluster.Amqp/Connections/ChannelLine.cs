@@ -12,7 +12,7 @@ namespace LogCluster.Amqp.Connections;
 ///                           +--an error--> failed: all is dropped --channel.close-ok--^
 /// </code>
 /// </summary>
-internal sealed class ChannelLine(ushort number, AmqpConnection connection, Session session) : IChannel
+internal sealed class ChannelLine(ushort number, AmqpConnection connection, ClientSession session) : IChannel
 {
     private readonly Queue<ClientMethod> _methods = new();
     private OpenChannel? _open;
@@ -49,7 +49,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
             _unroutedPublishCount > 0 && !session.Topology.HasLease ? session.Topology.LeaseStartMs : long.MaxValue
         );
 
-    public FrameWriter Method(MethodId id) => session.Output.Method(number, id);
+    public FrameWriter Method(MethodId id) => FrameWriter.Method(connection.Output, number, id);
 
     /// <summary>Null unless it is open.</summary>
     public SurveyResult.ChannelFacts? Describe() =>
@@ -73,7 +73,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
 
     public void Cancel(string consumerTag)
     {
-        if (session.Terms.TakesCancels)
+        if (connection.TakesCancels)
             Method(MethodId.BasicCancel).Text(consumerTag).Bit(true).End();
     }
 
@@ -122,7 +122,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Sess
         session.Alarm.WakeBy(open.Consumers.DueMs);
     }
 
-    private void EndWith(FrameWriter method, AmqpMessage message) => method.EndWith(message, session.Terms.FrameBytesMax);
+    private void EndWith(FrameWriter method, AmqpMessage message) => method.EndWith(message, connection.Parameters.FrameBytesMax);
 
     private void Guard(Action action)
     {

@@ -1,10 +1,8 @@
-using System.Text;
 using LogCluster.Amqp.Wire;
 using LogCluster.Core.Buffers;
-using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.Security.Sasl;
+using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Connections;
 
@@ -13,35 +11,16 @@ namespace LogCluster.Amqp.Connections;
 /// holds up at the limits of the <see cref="InboundLimiter"/>. After an <see cref="AmqpException"/> it must be cleared.
 /// </summary>
 /// <param name="post">Takes each method, with its memory.</param>
-internal sealed class MethodReader(Session session, Action<ClientMethod> post)
+internal sealed class MethodReader(AmqpConnection connection, ClientSession session, Action<ClientMethod> post) : IFrameReader
 {
-    /// <summary>A body has its memory from its announcement on, so it may fall only so far behind the slowest rate.</summary>
-    private const int ContentMsMax = 60_000;
-
-    /// <summary>The same while other publishers wait for that memory.</summary>
-    private const int ContentMsMaxWhenShort = 5_000;
-
-    /// <summary>The slowest rate, about 256 kbit/s. A frame of the usual size then arrives within the shorter time.</summary>
-    private const int BodyBytesPerMsMin = 32;
-
     private readonly Dictionary<ushort, Content> _incomplete = [];
     private long _incompleteBytes;
-    private long _incompleteSinceMs = long.MaxValue;
-    private bool _hasHeard;
 
-    /// <summary>When a message that is arriving is overdue, on the monotonic clock. From any thread.</summary>
-    public long ContentDueMs =>
-        Volatile.Read(ref _incompleteSinceMs) is not long.MaxValue and var sinceMs
-            ? sinceMs + (session.InboundLimiter.Budget.IsExhausted ? ContentMsMaxWhenShort : ContentMsMax)
-            : long.MaxValue;
-
-    /// <summary>Whether a frame has come since the last call. From any thread.</summary>
-    public bool TakeHeard() => Interlocked.Exchange(ref _hasHeard, false);
+    public ArrivalDeadline Deadline { get; } = new(session.InboundLimiter.Budget);
 
     public ValueTask ReadAsync(ReadOnlyMemory<byte> frame)
     {
-        Volatile.Write(ref _hasHeard, true);
-        var (type, channel, payload) = AmqpFraming.Open(frame, session.Terms.FrameBytesMax);
+        var (type, channel, payload) = AmqpFraming.Open(frame, connection.Parameters.FrameBytesMax);
         var content = _incomplete.GetValueOrDefault(channel);
         switch (type)
         {
@@ -70,7 +49,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         foreach (var content in _incomplete.Values)
             BodyPool.Release(content.Bytes ?? default);
         _incomplete.Clear();
-        Volatile.Write(ref _incompleteSinceMs, long.MaxValue);
+        Deadline.Stop();
     }
 
     private async ValueTask ReadMethodAsync(ushort channel, ReadOnlyMemory<byte> payload)
@@ -78,7 +57,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         var method = ClientMethod.Read(channel, payload);
         if (method is ClientMethod.Publish publish)
         {
-            if (channel == 0 || _incomplete.Count >= session.Terms.ChannelsMax)
+            if (channel == 0 || _incomplete.Count >= connection.Parameters.ChannelsMax)
                 throw new AmqpException(ReplyCode.ChannelError, "expected 'channel.open'") { Method = method.Id };
             // Between the id with the reserved field, and the flags.
             _incomplete.Add(channel, new(publish, payload[6..^1].ToArray()));
@@ -86,13 +65,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         }
 
         if (method is ClientMethod.UpdateSecret update)
-        {
-            var outcome = await session.Connection.LogInAsync(session.Terms.User, Encoding.UTF8.GetString(update.Secret));
-            if (outcome == LoginOutcome.Withheld)
-                throw new AmqpException(ReplyCode.ConnectionForced, AuthenticationThrottle.RetryAdvice) { Method = method.Id };
-            if (outcome == LoginOutcome.Refused)
-                throw new AmqpException(ReplyCode.NotAllowed, "the new secret is refused") { Method = method.Id };
-        }
+            await connection.Login.RefreshAsync(update.Secret).CausedByAsync(method.Id);
 
         await session.InboundLimiter.AdmitMethodAsync(method.MemoryBytes);
         post(method);
@@ -103,7 +76,7 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         var reader = new FieldReader(payload);
         reader.Take(2 * sizeof(short));
         content.MissingBytes = content.Method.BodyBytes = reader.LongLong();
-        var properties = new MessageProperties(reader.Rest);
+        var properties = new BasicProperties(reader.Rest);
         properties.Check();
         var bodyBytes = content.IsKept ? (int)content.MissingBytes : 0;
         var memoryBytes = AmqpMessage.MemoryBytesOf(content.Route.Length + sizeof(int) + properties.Bytes.Length + bodyBytes);
@@ -112,10 +85,10 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         await session.InboundLimiter.AdmitMessageAsync(memoryBytes, _incompleteBytes);
         _incompleteBytes += memoryBytes;
         content.Bytes = AmqpMessage.Allocate(content.Route, properties.Bytes.Span, bodyBytes, session.Node.Budgets.Bodies);
-        if (_incompleteBytes > AmqpFraming.FrameBytesMin && _incompleteSinceMs == long.MaxValue)
+        if (_incompleteBytes > AmqpFraming.FrameBytesMin && !Deadline.IsRunning)
         {
             content.IsTimed = true;
-            Volatile.Write(ref _incompleteSinceMs, session.Node.MonotonicMs);
+            Deadline.OnProgress(0, session.Node.MonotonicMs);
             session.Strand.Wake();
         }
 
@@ -129,12 +102,8 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
         if (content.IsKept)
             piece.CopyTo(content.Bytes!.Value.Span[^(int)content.MissingBytes..]);
         content.MissingBytes -= (ulong)piece.Length;
-        // Progress buys time, but none in advance.
         if (content.IsTimed)
-            Volatile.Write(
-                ref _incompleteSinceMs,
-                Math.Min(session.Node.MonotonicMs, _incompleteSinceMs + (piece.Length / BodyBytesPerMsMin))
-            );
+            Deadline.OnProgress(piece.Length, session.Node.MonotonicMs);
         if (content.MissingBytes > 0)
             return;
         content.Method.Message = new(content.Bytes!.Value);
@@ -150,7 +119,9 @@ internal sealed class MethodReader(Session session, Action<ClientMethod> post)
     {
         var next = _incompleteBytes > 0 ? _incomplete.Values.MaxBy(content => content.Bytes?.Length ?? 0) : null;
         next?.IsTimed = true;
-        Volatile.Write(ref _incompleteSinceMs, next is null ? long.MaxValue : session.Node.MonotonicMs);
+        Deadline.Stop();
+        if (next is not null)
+            Deadline.OnProgress(0, session.Node.MonotonicMs);
     }
 
     private sealed record Content(ClientMethod.Publish Method, byte[] Route)

@@ -6,7 +6,7 @@ using LogCluster.QueueService.Clients;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>Turns the methods of one channel, between its open and its close, into calls of the service. One at a time.</summary>
-internal sealed class OpenChannel(ChannelLine channel, Session session)
+internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
 {
     /// <summary>After so many declarations that had to wait for publishes, the client evidently declares before each publish.</summary>
     private const int WaitingDeclarationsMax = 16;

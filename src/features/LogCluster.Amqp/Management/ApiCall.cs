@@ -1,11 +1,11 @@
 using System.Collections.Specialized;
 using System.Web;
-using LogCluster.Amqp.Connections;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
@@ -51,8 +51,6 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     public JsonInput Body { get; private set; }
 
     public string[] Path { get; } = [.. request.Path.Select(JsonInput.Short)];
-
-    public static string NameOf(NodeId node) => $"logcluster@{node}";
 
     public async Task ReadBodyAsync() => Body = JsonInput.Parse(await request.ReadBodyAsync());
 
@@ -110,11 +108,11 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     /// <summary>Calls the service as the caller; see <see cref="DirectSession.UseAsync"/>.</summary>
     public Task AsClientAsync(string host, Func<DirectSession, Task> work) =>
-        DirectSession.UseAsync(frontend, request.Caller, host, Handshake.UserOf(request.Caller), work);
+        DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work);
 
     /// <summary>The same for an import or the deletion of a virtual host, for which an administrator needs no permission.</summary>
     public Task AsAdministratorAsync(string host, Func<DirectSession, Task> work) =>
-        DirectSession.UseAsync(frontend, request.Caller, host, Handshake.UserOf(request.Caller), work, IsAdministrator);
+        DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work, IsAdministrator);
 
     /// <summary>Creates the exchanges that every virtual host has. A monitor lists them without a right in it.</summary>
     public Task DeclareStandardAsync(string host) =>

@@ -1,9 +1,9 @@
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -24,7 +24,7 @@ internal sealed class ClusterCalls(ApiCall call)
     public JsonObject User =>
         new()
         {
-            ["name"] = Handshake.UserOf(call.Request.Caller),
+            ["name"] = ClientLogin.UserOf(call.Request.Caller),
             ["tags"] = call.Users.TagsOf(call.Request.Caller.Principal.Name) is [_, ..] tags
                 ? tags.ToJson()
                 : new JsonArray(
@@ -52,8 +52,8 @@ internal sealed class ClusterCalls(ApiCall call)
         var totals = new QueueTotals([.. leaders.SelectMany(ofQueue => ofQueue)]);
         var row = Versions;
         row["management_version"] = node.Config.AmqpServerVersion;
-        row["cluster_name"] = Handshake.ClusterNameOf(node);
-        row["node"] = ApiCall.NameOf(node.Self);
+        row["cluster_name"] = ClientLogin.ClusterNameOf(node);
+        row["node"] = ClientLogin.NameOf(node.Self);
         row["rates_mode"] = "basic";
         row["disable_stats"] = false;
         row["default_queue_type"] = default(QueueArguments).Type;
@@ -80,7 +80,7 @@ internal sealed class ClusterCalls(ApiCall call)
         row["listeners"] = call
             .Request.Listeners.Select(listener => new JsonObject
             {
-                ["node"] = ApiCall.NameOf(node.Self),
+                ["node"] = ClientLogin.NameOf(node.Self),
                 ["protocol"] = node.Runtime.Authentication.HasTls(listener.Name) ? "amqp/ssl" : "amqp",
                 ["ip_address"] = listener.Address.Host,
                 ["port"] = listener.Address.Port,

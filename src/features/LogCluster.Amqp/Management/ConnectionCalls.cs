@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.Networking;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -16,7 +17,7 @@ internal sealed class ConnectionCalls(ApiCall call)
             ["name"] = NameOf(connection),
             ["vhost"] = connection.VirtualHost,
             ["user"] = connection.User,
-            ["node"] = ApiCall.NameOf(new(connection.Node)),
+            ["node"] = ClientLogin.NameOf(new(connection.Node)),
             ["state"] = connection.IsBlocked ? "blocked" : "running",
             ["type"] = "network",
             ["protocol"] = "AMQP 0-9-1",
@@ -108,7 +109,7 @@ internal sealed class ConnectionCalls(ApiCall call)
             ["number"] = channel.Number,
             ["vhost"] = connection.VirtualHost,
             ["user"] = connection.User,
-            ["node"] = ApiCall.NameOf(new(connection.Node)),
+            ["node"] = ClientLogin.NameOf(new(connection.Node)),
             ["confirm"] = channel.Confirms,
             ["transactional"] = channel.IsTransactional,
             ["prefetch_count"] = channel.Prefetch,
@@ -163,7 +164,7 @@ internal sealed class ConnectionCalls(ApiCall call)
                     ["number"] = Channel,
                     ["connection_name"] = NameOf(Connection),
                     ["user"] = Connection.User,
-                    ["node"] = ApiCall.NameOf(new(Connection.Node)),
+                    ["node"] = ClientLogin.NameOf(new(Connection.Node)),
                     ["peer_host"] = Connection.PeerHost,
                     ["peer_port"] = Connection.PeerPort,
                 },

@@ -1,7 +1,7 @@
-using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Security.Sasl;
 
@@ -138,7 +138,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
         session.FindExchange(detour, AclOperation.Write);
     }
 
-    private bool IsOpenGuest(string user) => user == Handshake.Guest && HasOnlyGuest(call);
+    private bool IsOpenGuest(string user) => user == ClientLogin.Guest && HasOnlyGuest(call);
 
     private string ExistingHostOf(JsonInput entry) =>
         (host ?? entry.Name("vhost")) is var name && _hosts.Contains(name) ? name : call.Existing(name);

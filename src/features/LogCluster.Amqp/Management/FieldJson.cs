@@ -16,11 +16,11 @@ internal static class FieldJson
     public static FieldTable Read(JsonElement table) =>
         FieldTable.Of(table.EnumerateObject().Select(entry => FieldOf(entry.Name, entry.Value)));
 
-    public static JsonObject ToJson(this MessageProperties properties) => ObjectOf(properties.ToFields());
+    public static JsonObject ToJson(this BasicProperties properties) => ObjectOf(properties.ToFields());
 
     public static MessageProperties ReadProperties(JsonInput json)
     {
-        var given = MessageProperties.Names.Index().Where(name => json.Find(name.Item) is not null).ToList();
+        var given = BasicProperties.Names.Index().Where(name => json.Find(name.Item) is not null).ToList();
         using var bytes = new WireWriter();
         var writer = new FrameWriter(bytes, FrameType.Header, channel: 0);
         var start = bytes.Position;

@@ -6,6 +6,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -58,7 +59,10 @@ internal sealed class HostCalls(ApiCall call)
                             [ProtectionField] = IsProtected(name),
                             ["cluster_state"] = new JsonObject(
                                 call.Node.Image.Brokers.Values.Select(broker =>
-                                    KeyValuePair.Create(ApiCall.NameOf(broker.Id), (JsonNode?)(broker.IsFenced ? "nodedown" : "running"))
+                                    KeyValuePair.Create(
+                                        ClientLogin.NameOf(broker.Id),
+                                        (JsonNode?)(broker.IsFenced ? "nodedown" : "running")
+                                    )
                                 )
                             ),
                             [TypeField] = DefaultTypeOf(name),

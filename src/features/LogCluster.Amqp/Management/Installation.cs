@@ -1,4 +1,3 @@
-using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
@@ -6,6 +5,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Security.Sasl;
@@ -58,7 +58,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             if (User is not null)
                 await InstallAsync(call, User, hadUsers);
             // A file may name guest on purpose. Otherwise it stems from a start without this user, who was meant to replace it.
-            if (User is not (null or { Name: Handshake.Guest, Password: Handshake.Guest }) && Definitions is [] && AdmitsGuest(call))
+            if (User is not (null or { Name: ClientLogin.Guest, Password: ClientLogin.Guest }) && Definitions is [] && AdmitsGuest(call))
                 throw AmqpException.Precondition(
                     "an earlier start has created guest, who would still get in; use a new volume, or replace guest through the API first"
                 );
@@ -79,7 +79,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     private static bool HasUsers(ApiCall call) =>
         call.Users.Names.Any(user => call.Users.IsRabbitUser(user) && call.Users.HasPassword(user));
 
-    private static bool AdmitsGuest(ApiCall call) => RabbitHashes.Fits(call.Users.HashOf(Handshake.Guest) ?? [], Handshake.Guest);
+    private static bool AdmitsGuest(ApiCall call) => RabbitHashes.Fits(call.Users.HashOf(ClientLogin.Guest) ?? [], ClientLogin.Guest);
 
     private static void RequireLogins(ApiCall call, DefaultUser user)
     {

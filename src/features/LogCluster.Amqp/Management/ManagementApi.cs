@@ -1,8 +1,8 @@
-using LogCluster.Amqp.Connections;
 using LogCluster.Core.Security;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -81,7 +81,7 @@ internal static class ManagementApi
         return call.Path switch
         {
             ["overview"] => call.One(await new ClusterCalls(call).OverviewAsync()),
-            ["cluster-name"] => call.One(new() { ["name"] = Handshake.ClusterNameOf(call.Node) }),
+            ["cluster-name"] => call.One(new() { ["name"] = ClientLogin.ClusterNameOf(call.Node) }),
             ["version"] => ManagementResponse.Of(call.Node.Config.AmqpServerVersion!),
             ["auth"] => call.One(new() { ["oauth_enabled"] = false }),
             ["global-parameters"] => call.Many(new ParameterCalls(call).Global, row => row),
@@ -164,7 +164,7 @@ internal static class ManagementApi
                 .ChangeAsync(subject, name, deletes: method == "DELETE"),
             ("PUT", ["global-parameters", var name]) => await new ParameterCalls(call).PutGlobalAsync(name),
             ("DELETE", ["global-parameters", var name]) => await new ParameterCalls(call).DeleteGlobalAsync(name),
-            ("PUT", ["cluster-name"]) => await new ParameterCalls(call).PutGlobalAsync(Handshake.ClusterNameKey.Name, field: "name"),
+            ("PUT", ["cluster-name"]) => await new ParameterCalls(call).PutGlobalAsync(ClientLogin.ClusterNameKey.Name, field: "name"),
             ("PUT", ["feature-flags", var name, "enable"]) => new ClusterCalls(call).EnableFeature(name),
             (_, ["users" or "permissions" or "topic-permissions", ..]) => await ChangeUsersAsync(call),
             ("PUT", ["exchanges", var host, var name]) => await DeclareAsync(call, host, Unaliased(name), isQueue: false),

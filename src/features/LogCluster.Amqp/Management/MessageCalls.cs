@@ -90,7 +90,7 @@ internal sealed class MessageCalls(ApiCall call)
             ["exchange"] = message.Exchange,
             ["routing_key"] = Encoding.UTF8.GetString(message.RoutingKey),
             ["message_count"] = taken.ReadyCount,
-            ["properties"] = message.Properties.ToJson() is { Count: > 0 } properties ? properties : new JsonArray(),
+            ["properties"] = message.BasicProperties.ToJson() is { Count: > 0 } properties ? properties : new JsonArray(),
             ["payload"] = isText ? Encoding.UTF8.GetString(shown) : Convert.ToBase64String(shown),
             ["payload_encoding"] = isText ? "string" : "base64",
         };

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
+using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Management;
 
@@ -42,7 +43,7 @@ internal sealed class NodeCalls(ApiCall call)
     {
         var row = new JsonObject
         {
-            ["name"] = ApiCall.NameOf(broker.Id),
+            ["name"] = ClientLogin.NameOf(broker.Id),
             ["type"] = "disc",
             ["running"] = !broker.IsFenced,
             // A node that is cut off is fenced instead of running on separately.
@@ -54,7 +55,8 @@ internal sealed class NodeCalls(ApiCall call)
         return row;
     }
 
-    private BrokerImage? Find(string name) => call.Node.Image.Brokers.Values.FirstOrDefault(broker => ApiCall.NameOf(broker.Id) == name);
+    private BrokerImage? Find(string name) =>
+        call.Node.Image.Brokers.Values.FirstOrDefault(broker => ClientLogin.NameOf(broker.Id) == name);
 
     private async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
         call.AllowsOnCluster(AclOperation.Describe) ? await call.Survey.ResidentBytesAsync() : [];

@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Management;
 
@@ -35,7 +36,7 @@ internal sealed class ParameterCalls(ApiCall call)
     public async Task<ManagementResponse> PutGlobalAsync(string name, string field = "value")
     {
         var entry = PlanGlobal(name, call.Body, field);
-        var isNew = call.Catalog.Current.Find(entry.Key) is null && entry.Key != Connections.Handshake.ClusterNameKey;
+        var isNew = call.Catalog.Current.Find(entry.Key) is null && entry.Key != ClientLogin.ClusterNameKey;
         await call.Catalog.ApplyAsync(entry);
         return ManagementResponse.Stored(isNew);
     }

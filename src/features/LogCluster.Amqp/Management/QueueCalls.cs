@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Protocols;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
@@ -114,7 +115,7 @@ internal sealed class QueueCalls(ApiCall call)
         if (!isRunning)
             return row;
         var totals = new QueueTotals(leaders);
-        row["node"] = ApiCall.NameOf(queue.LeaderOf(0, call.Node));
+        row["node"] = ClientLogin.NameOf(queue.LeaderOf(0, call.Node));
         row["consumers"] = totals.Consumers;
         row["message_stats"] = totals.Stats;
         return totals.AddCounts(row);

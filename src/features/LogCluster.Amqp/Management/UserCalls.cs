@@ -1,8 +1,8 @@
 using System.Buffers.Text;
 using System.Text.Json.Nodes;
-using LogCluster.Amqp.Connections;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
 using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Management;
@@ -66,7 +66,7 @@ internal sealed class UserCalls(ApiCall call)
         if (call.Node.Runtime.Authentication.HasPlainUser(user) && (json.Find("password") ?? json.Find("password_hash")) is not null)
             throw AmqpException.Precondition($"the password of '{user}' is in the configuration of the node, and would still work");
         var hash = HashIn(json);
-        return user == Handshake.Guest && !call.AdmitsGuest && !Users.HasPassword(user) && RabbitHashes.Fits(hash ?? [], user)
+        return user == ClientLogin.Guest && !call.AdmitsGuest && !Users.HasPassword(user) && RabbitHashes.Fits(hash ?? [], user)
             ? throw AmqpException.Precondition("RabbitMQ admits guest only on loopback, but here anybody could use its usual password")
             : hash;
     }

@@ -84,7 +84,7 @@ internal readonly struct FrameWriter
             .Short(BasicClass)
             .Short(0)
             .LongLong((ulong)body.Length)
-            .Raw(message.Properties.Bytes.Span)
+            .Raw(message.BasicProperties.Bytes.Span)
             .End();
         while (!body.IsEmpty)
         {

@@ -75,8 +75,25 @@ internal enum MethodId
 /// <summary>A close names the method that has caused it.</summary>
 internal static class FailedMethods
 {
+    /// <summary>Awaits a service call, and attributes its error to a method.</summary>
+    public static async Task CausedByAsync(this Task call, MethodId method)
+    {
+        try
+        {
+            await call;
+        }
+        catch (AmqpException e)
+        {
+            e.Method = method;
+            throw;
+        }
+    }
+
     extension(AmqpException failure)
     {
+        /// <summary>Whether the error closes the connection, rather than the channel (section 4.8).</summary>
+        public bool ClosesConnection => failure.Code is ReplyCode.ConnectionForced or >= ReplyCode.FrameError;
+
         public MethodId Method
         {
             get => (MethodId)failure.Cause;

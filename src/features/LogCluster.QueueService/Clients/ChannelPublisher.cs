@@ -171,8 +171,11 @@ internal sealed class ChannelPublisher
             throw new AmqpException(ReplyCode.AccessRefused, $"cannot publish to internal {exchange}");
 
         var routed = new Routed(Prepare(request.Message.WithoutBody(), replyAddress), exchange, request.Mandatory);
-        var headers = request.Message.Properties.Headers;
-        FindKeys(request.Key, headers);
+
+        _keys.Clear();
+        _keys.Add(request.Key);
+        AddKeys("CC", request.Message.Properties.VisibleKeys);
+        AddKeys("BCC", request.Message.Properties.HiddenKeys);
         Charge(RoutingTable.ChargedStepsOf(_keys));
         if (exchange is not null)
         {
@@ -210,16 +213,20 @@ internal sealed class ChannelPublisher
     private AmqpMessage Prepare(AmqpMessage message, string? replyAddress)
     {
         var properties = message.Properties;
-        if (properties.Bytes.Length > MessageProperties.BytesMax)
-            throw AmqpException.Precondition($"the properties of a message may have at most {MessageProperties.BytesMax} bytes");
+        MessageProperties.CheckPublishedSize(properties.Bytes.Length);
         if (properties.UserId is { } user && user != _session.User && !_session.Permissions.HasTag("impersonator"))
             throw AmqpException.Precondition($"user_id property set to '{user}' but authenticated user was '{_session.User}'");
-        if (properties is { Expiration: { } expiration, TtlMs: not <= QueueArguments.DurationMsMax })
+        // The bare message of AMQP 1.0 is immutable.
+        if (properties.IsAmqp10)
+            return message;
+        var basic = properties.ToBasic();
+        if (basic is { Expiration: { } expiration, TtlMs: not <= QueueArguments.DurationMsMax })
             throw AmqpException.Precondition($"invalid expiration '{expiration}': it must be a number of milliseconds");
-        if (properties.ReplyTo == ReplyConsumer.PseudoQueue)
-            properties = properties.WithReplyTo(replyAddress ?? throw AmqpException.Precondition("fast reply consumer does not exist"));
-        if (properties.Headers.Find("BCC") is not null)
-            properties = properties.WithHeaders(FieldTable.Of(properties.Headers.Fields.Where(field => field.Name != "BCC")));
+        if (basic.ReplyTo == ReplyConsumer.PseudoQueue)
+            properties = new(
+                basic.WithReplyTo(replyAddress ?? throw AmqpException.Precondition("fast reply consumer does not exist")).Bytes
+            );
+        properties = properties.WithoutHiddenKeys();
         return properties == message.Properties ? message : message.With(properties);
     }
 
@@ -230,17 +237,12 @@ internal sealed class ChannelPublisher
                 ? published.Retain()
                 : routed.Message.WithBody(published.Body.Span, Node.Budgets.Bodies);
 
-    private void FindKeys(string routingKey, FieldTable headers)
+    private void AddKeys(string name, Field? keys)
     {
-        _keys.Clear();
-        _keys.Add(routingKey);
-        foreach (var name in (ReadOnlySpan<string>)["CC", "BCC"])
-        {
-            if (headers.Find(name) is not { } header)
-                continue;
-            var items = header.Items ?? throw AmqpException.Precondition($"invalid message: the header {name} must be an array");
-            _keys.AddRange([.. items.Select(item => item.Text).OfType<string>().Except(_keys, StringComparer.Ordinal)]);
-        }
+        if (keys is not { } header)
+            return;
+        var items = header.Items ?? throw AmqpException.Precondition($"invalid message: the header {name} must be an array");
+        _keys.AddRange([.. items.Select(item => item.Text).OfType<string>().Except(_keys, StringComparer.Ordinal)]);
     }
 
     private void Send(Routed routed, (MemoryBudget, int) memory, int inboundBytes)

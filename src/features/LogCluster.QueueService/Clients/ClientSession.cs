@@ -14,12 +14,9 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// The per-connection state that all channels of a client share. A protocol supplies the caller's identity and may add its own state. Used
-/// only on its strand, unless a member says otherwise.
+/// The per-connection state that all channels of a client share. Used only on its strand, unless a member says otherwise.
 /// </summary>
-#pragma warning disable MA0053 // The protocols derive from it, each in its own project.
-internal class ClientSession
-#pragma warning restore MA0053
+internal sealed class ClientSession
 {
     private readonly MemoryCharge _objects;
     private readonly VirtualHostPermissions _hostPermissions;
@@ -64,6 +61,8 @@ internal class ClientSession
     public InboundLimiter InboundLimiter { get; }
 
     public OutboundLimiter OutboundLimiter { get; }
+
+    public SessionOutput Output => field ??= new(this);
 
     public AmqpContext Node => QueueFrontend.Node;
 
@@ -132,6 +131,13 @@ internal class ClientSession
         if (change > 0 && _objects.Bytes + (change * ObjectBytes) > _objects.Budget.FreeBytes)
             throw new AmqpException(ReplyCode.ResourceError, "the node has no memory for more channels and consumers of this connection");
         _objects.Set(_objects.Bytes + (change * ObjectBytes));
+    }
+
+    /// <summary>Waits until the client's quota allows another request, and the topology is current.</summary>
+    public async Task WaitForTurnAsync()
+    {
+        await Waits.UntilClientMayAsync(() => !Connection.Mute.IsOn);
+        await WaitForTopologyAsync();
     }
 
     /// <summary>Completes when the topology of this node has every change that a client may know of.</summary>

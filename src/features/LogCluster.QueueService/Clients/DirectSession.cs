@@ -222,8 +222,7 @@ internal sealed class DirectSession : IStrandOwner, IChannel
 
     private async Task CallAsync(Func<Task> operation)
     {
-        await _session.Waits.UntilClientMayAsync(() => !_session.Connection.Mute.IsOn);
-        await _session.WaitForTopologyAsync();
+        await _session.WaitForTurnAsync();
         await operation();
         if (_failure is { } failure)
             throw failure;

@@ -13,7 +13,7 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 /// <param name="budget">The share of the connection's user in the budget for publishes.</param>
 /// <param name="onWaiting">Called when the receiving loop begins to wait.</param>
-internal sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action onWaiting, CancellationToken closing)
+public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action onWaiting, CancellationToken closing)
 {
     private const long NotWaiting = long.MaxValue;
 

@@ -34,6 +34,9 @@ internal interface IOpenConnection
     /// </summary>
     void PostFenced();
 
+    /// <summary>Notifies the connection that ACLs or permissions have changed.</summary>
+    void PostPermissionsChanged();
+
     /// <summary>Returns the connection's details, or null if it is closing.</summary>
     Task<SurveyResult.ConnectionFacts?> DescribeAsync();
 }

@@ -4,21 +4,21 @@ namespace LogCluster.QueueService.Clients;
 
 /// <summary>A request to declare a queue. It is created unless it exists, and must otherwise have these properties.</summary>
 /// <param name="Name">The queue name; empty for a server-generated name.</param>
-internal sealed record QueueRequest(string Name, bool Durable, bool Exclusive, bool AutoDelete, FieldTable Arguments)
+public sealed record QueueRequest(string Name, bool Durable, bool Exclusive, bool AutoDelete, FieldTable Arguments)
 {
     /// <summary>Whether to check only that the name exists, ignoring the other properties.</summary>
     public bool Passive { get; init; }
 }
 
 /// <summary>A request to declare an exchange. An existing exchange must have the same properties.</summary>
-internal sealed record ExchangeRequest(string Name, string Type, bool Durable, bool AutoDelete, bool Internal, FieldTable Arguments)
+public sealed record ExchangeRequest(string Name, string Type, bool Durable, bool AutoDelete, bool Internal, FieldTable Arguments)
 {
     /// <inheritdoc cref="QueueRequest.Passive"/>
     public bool Passive { get; init; }
 }
 
 /// <summary>A request to bind a queue or exchange to an exchange, or with <see cref="Unbinds"/> to remove that binding.</summary>
-internal sealed record BindingRequest(string Source, string Target, bool IsToQueue, string Key, FieldTable Arguments)
+public sealed record BindingRequest(string Source, string Target, bool IsToQueue, string Key, FieldTable Arguments)
 {
     public bool Unbinds { get; init; }
 }

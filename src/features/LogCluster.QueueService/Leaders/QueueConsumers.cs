@@ -531,7 +531,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Adds the delivery count header. The result replaces the message and its lease.</summary>
     private AmqpMessage WithCount(AmqpMessage message, int count)
     {
-        if (count <= 0 || message.Properties.WithHeader(Field.Of("x-delivery-count", count)) is not { FitIntoFrame: true } counted)
+        if (count <= 0 || message.Properties.WithAnnotations([Field.Of("x-delivery-count", count)]) is not { AreDeliverable: true } counted)
             return message;
         var copy = message.WithoutBody().With(counted).WithBody(message.Body.Span, node.Budgets.Bodies);
         message.Release();

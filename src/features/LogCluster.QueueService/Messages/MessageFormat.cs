@@ -41,7 +41,11 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
         if (isDelayed)
             return new(DueMsOf(record));
         return MayHaveTtlOrPriority(record) && FindPublished(record, body: [])?.Properties is { } properties
-            ? new(record.TimestampMs) { TtlMs = properties.TtlMs ?? long.MaxValue, Priority = properties.Priority ?? defaultPriority }
+            ? new(record.TimestampMs)
+            {
+                TtlMs = properties.TtlMsFrom(record.TimestampMs) ?? long.MaxValue,
+                Priority = properties.Priority ?? defaultPriority,
+            }
             : new(record.TimestampMs) { Priority = defaultPriority };
     }
 

@@ -11,7 +11,7 @@ namespace LogCluster.QueueService.Publishing;
 /// </summary>
 internal static class DeadLetters
 {
-    private const string HistoryHeader = "x-death";
+    private const string HistoryHeader = MessageProperties.DeathsAnnotation;
     private const string FirstPrefix = "x-first-death-";
     private const string LastPrefix = "x-last-death-";
     private const string Rejected = "rejected";
@@ -35,12 +35,12 @@ internal static class DeadLetters
             .. message.IsDeadLetter ? [] : Summary(FirstPrefix),
             .. Summary(LastPrefix),
         ];
-        var kept = message.Properties.Headers.Fields.Where(field => !Array.Exists(added, other => other.Name == field.Name));
+
         var exchange = Encoding.UTF8.GetBytes(options.DeadLetterExchange ?? "");
         var key = options.DeadLetterKey is { } given ? Encoding.UTF8.GetBytes(given) : message.RoutingKey;
         return AmqpMessage.Of(
             [(byte)exchange.Length, .. exchange, (byte)key.Length, .. key],
-            Fit(message.Properties.WithoutExpiration(), [.. kept], added),
+            message.Properties.WithoutExpiration().WithAnnotations(added, mustFit: true),
             message.Body.Span,
             options.DeadLetterKey is not null ? MessageOrigin.DeadLetterWithNewKey
                 : message.IsDeadLetter ? message.Origin
@@ -58,7 +58,7 @@ internal static class DeadLetters
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 
     private static List<FieldTable> HistoryOf(AmqpMessage message) =>
-        message.IsDeadLetter && message.Properties.Headers.Find(HistoryHeader)?.Items is { } items
+        message.IsDeadLetter && message.Properties.FindHeader(HistoryHeader)?.Items is { } items
             ? [.. items.Select(item => item.Table).OfType<FieldTable>()]
             : [];
 
@@ -86,17 +86,4 @@ internal static class DeadLetters
 
     private static FieldTable CountedAgain(FieldTable entry) =>
         FieldTable.Of(entry.Fields.Select(field => field is { Name: "count", Integer: { } count } ? Field.Of("count", count + 1) : field));
-
-    /// <summary>Sets the headers, and drops the publisher's largest headers if the properties would not fit into a frame.</summary>
-    private static MessageProperties Fit(MessageProperties properties, List<Field> kept, Field[] added)
-    {
-        var whole = properties.WithHeaders(FieldTable.Of([.. kept, .. added]));
-        var excess = whole.Bytes.Length - MessageProperties.BytesMax;
-        if (excess <= 0)
-            return whole;
-        var bySize = new Stack<Field>(kept.OrderBy(field => field.Value.Length));
-        while (excess > 0 && bySize.TryPop(out var largest))
-            excess -= largest.NameUtf8.Length + largest.Value.Length;
-        return properties.WithHeaders(FieldTable.Of([.. bySize, .. added]));
-    }
 }

@@ -52,7 +52,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         if (FindDenial(entries) is { } denial)
             return (targets, denial);
         // A history that fills a whole frame has gone on for long enough.
-        if (!message.Properties.FitIntoFrame)
+        if (!message.Properties.AreDeliverable)
             return (targets, null);
         var closed = entries is [AmqpExchange exchange] ? topology.Route(exchange, keys, message.Properties, targets, work) : null;
         if (work.IsExceeded)

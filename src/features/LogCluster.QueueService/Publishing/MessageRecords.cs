@@ -41,9 +41,8 @@ internal static class MessageRecords
             return published;
 
         var key = record.Key.HasValue && IsShortString(record.Key.Span) ? record.Key.Span : Encoding.UTF8.GetBytes(queue);
-        var properties =
-            record.Headers.Count == 0 ? MessageProperties.Persistent : MessageProperties.Persistent.WithHeaders(HeadersOf(record));
-        return AmqpMessage.Of([0, (byte)key.Length, .. key], properties, body);
+        var properties = record.Headers.Count == 0 ? BasicProperties.Persistent : BasicProperties.Persistent.WithHeaders(HeadersOf(record));
+        return AmqpMessage.Of([0, (byte)key.Length, .. key], new(properties.Bytes), body);
     }
 
     private static NullableBytes KeyOf(AmqpMessage message) => message.RoutingKey.IsEmpty ? NullableBytes.Null : new(message.RoutingKey);
@@ -60,9 +59,12 @@ internal static class MessageRecords
             headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
         }
 
-        foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers.Fields)
+        foreach (var field in queue.IsDelayQueue ? [] : message.Properties.Headers)
         {
-            if (field is { IsTextOrBytes: true, Name: not MessageFormat.HeadHeader and var name })
+            if (
+                field is { IsTextOrBytes: true, Name: not MessageFormat.HeadHeader and var name }
+                && !(message.Properties.IsAmqp10 && IsInternal(name))
+            )
                 headers.Add(new(name, field.Value));
         }
 
@@ -93,6 +95,8 @@ internal static class MessageRecords
 
         return FieldTable.Of(fields.Values);
     }
+
+    private static bool IsInternal(string header) => header == MessageFormat.DueHeader || QueueHeaders.IsSetByCluster(header);
 
     private static bool IsShortString(ReadOnlySpan<byte> text) => text.Length <= byte.MaxValue && Utf8.IsValid(text);
 }

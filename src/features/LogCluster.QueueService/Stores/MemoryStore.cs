@@ -222,7 +222,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     {
         var facts = new MessageFacts(_node.Runtime.WallClockMs)
         {
-            TtlMs = message.Properties.TtlMs ?? long.MaxValue,
+            TtlMs = message.Properties.TtlMsFrom(_node.Runtime.WallClockMs) ?? long.MaxValue,
             BodyBytes = message.Body.Length,
             SizeBytes = message.Bytes.Length,
             Priority = (byte)Math.Min(message.Properties.Priority ?? 0, _window.Settings.Scan.PriorityMax),

@@ -45,7 +45,7 @@ internal static class DelayedExchanges
     /// </summary>
     public static long DelayMsOf(MessageProperties properties)
     {
-        double delayMs = properties.Headers.Find(Header) switch
+        double delayMs = properties.FindHeader(Header) switch
         {
             { Integer: { } whole } => whole,
             { Type: 'd' } field => BinaryPrimitives.ReadDoubleBigEndian(field.Value.Span),
@@ -63,5 +63,5 @@ internal static class DelayedExchanges
 
     /// <summary>Marks a message as due by negating its x-delay header, so that no exchange delays it again.</summary>
     public static AmqpMessage AsDue(AmqpMessage message) =>
-        message.With(message.Properties.WithHeader(Field.Of(Header, -DelayMsOf(message.Properties))));
+        message.With(message.Properties.WithAnnotations([Field.Of(Header, -DelayMsOf(message.Properties))]));
 }

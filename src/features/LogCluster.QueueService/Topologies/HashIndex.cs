@@ -56,10 +56,10 @@ internal sealed class HashIndex : IBindingIndex
             return;
         var hash = _property switch
         {
-            "correlation_id" => Crc32C.Compute(properties.EncodedCorrelationId),
-            "message_id" => Crc32C.Compute(properties.EncodedMessageId),
-            "timestamp" => Crc32C.Compute(properties.EncodedTimestamp),
-            _ => HashOf(_header is null ? keys[0] : properties.Headers.Find(_header)?.Identity ?? ""),
+            "correlation_id" => Crc32C.Compute(properties.ToBasic().EncodedCorrelationId),
+            "message_id" => Crc32C.Compute(properties.ToBasic().EncodedMessageId),
+            "timestamp" => Crc32C.Compute(properties.ToBasic().EncodedTimestamp),
+            _ => HashOf(_header is null ? keys[0] : properties.FindHeader(_header)?.Identity ?? ""),
         };
         if (_bindings.Count > 0)
             matches.Add(_bindings.MaxBy(one => Math.Log(Draw(hash, one.Value.Seed)) / one.Value.Weight).Key);

@@ -78,8 +78,8 @@ internal sealed class HeaderBindings(HeaderIndex<AmqpBinding> index) : IBindingI
     public void Match(List<string> keys, MessageProperties properties, List<AmqpBinding> matches, RoutingWork work)
     {
         const int StepsPerHeader = 10;
-        if (work.TryRead(properties.Bytes.Length) && work.TrySpend(StepsPerHeader * properties.Headers.Fields.Count()))
-            index.Match(properties.Headers.Fields.Select(header => (header.Name, (string?)header.Identity)), matches, work);
+        if (work.TryRead(properties.Bytes.Length) && work.TrySpend(StepsPerHeader * properties.Headers.Count()))
+            index.Match(properties.Headers.Select(header => (header.Name, (string?)header.Identity)), matches, work);
     }
 
     private static string? ModeOf(FieldTable arguments) => arguments.Find(MatchKey) is { } mode ? mode.Text : "all";

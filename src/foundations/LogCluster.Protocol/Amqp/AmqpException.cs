@@ -2,17 +2,16 @@ using System.Text.Json;
 
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>
-/// Rejects a client request with an AMQP 0-9-1 reply code. Section 4.8 defines whether it closes the channel or the connection.
-/// </summary>
-internal sealed class AmqpException(ReplyCode code, string reason) : Exception(reason)
+/// <summary>Rejects a client request. Each protocol translates the reason, and decides what the error closes.</summary>
+public sealed class AmqpException(ReplyCode code, string reason) : Exception(reason)
 {
     public ReplyCode Code => code;
 
     /// <summary>The id of the protocol method that caused the error; 0 if unknown.</summary>
     public int Cause { get; set; }
 
-    public bool ClosesConnection => code is ReplyCode.ConnectionForced or >= ReplyCode.FrameError;
+    /// <summary>The AMQP 1.0 error condition, if the wire protocol has one that is more specific than the reason.</summary>
+    public string? Condition { get; init; }
 
     /// <summary>The text for the client. It begins with the name of the code, such as NOT_FOUND, which frameworks look for.</summary>
     public string ReplyText => $"{JsonNamingPolicy.SnakeCaseUpper.ConvertName($"{code}")} - {Message}";
@@ -20,8 +19,8 @@ internal sealed class AmqpException(ReplyCode code, string reason) : Exception(r
     public static AmqpException Precondition(string reason) => new(ReplyCode.PreconditionFailed, reason);
 }
 
-/// <summary>The reply codes of AMQP 0-9-1.</summary>
-internal enum ReplyCode : short
+/// <summary>The reasons for rejecting a request. The numbers travel between nodes, and equal the reply codes of AMQP 0-9-1.</summary>
+public enum ReplyCode : short
 {
     None = 0,
     NoRoute = 312,

@@ -13,7 +13,7 @@ namespace LogCluster.Protocol.Amqp;
 /// A large message is a lease on a <see cref="BodyPool"/> buffer, as are its slices and properties. A method only borrows a message unless
 /// it documents otherwise, and calls <see cref="Retain"/> to use it after returning.
 /// </summary>
-internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
+public readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
 {
     /// <summary>The maximum body size, which is RabbitMQ's default.</summary>
     public const int BodyBytesMax = 16 << 20;
@@ -32,6 +32,9 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
     public ReadOnlySpan<byte> RoutingKey => Route[(Route[0] + 2)..];
 
     public MessageProperties Properties => new(Bytes[(RouteBytes + sizeof(int))..HeadBytes]);
+
+    /// <inheritdoc cref="MessageProperties.ToBasic"/>
+    public BasicProperties BasicProperties => Properties.ToBasic(hasBody: !Body.IsEmpty);
 
     public ReadOnlyMemory<byte> Head => Bytes[..HeadBytes];
 
@@ -128,15 +131,11 @@ internal readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
     public List<string> ListKeys() =>
         Origin == MessageOrigin.DeadLetterWithNewKey
             ? [Encoding.UTF8.GetString(RoutingKey)]
-            :
-            [
-                Encoding.UTF8.GetString(RoutingKey),
-                .. (Properties.Headers.Find("CC")?.Items ?? []).Select(item => item.Text).OfType<string>(),
-            ];
+            : [Encoding.UTF8.GetString(RoutingKey), .. (Properties.VisibleKeys?.Items ?? []).Select(item => item.Text).OfType<string>()];
 }
 
 /// <summary>How a message entered its queue. The numeric values are persisted.</summary>
-internal enum MessageOrigin : byte
+public enum MessageOrigin : byte
 {
     Published,
     DeadLetter,

@@ -8,7 +8,7 @@ namespace LogCluster.Protocol.Amqp;
 /// Reads the data types of AMQP 0-9-1 section 4.2.5, under their names in the specification. Throws <see cref="AmqpException"/> for
 /// malformed bytes.
 /// </summary>
-internal ref struct FieldReader(ReadOnlyMemory<byte> bytes)
+public ref struct FieldReader(ReadOnlyMemory<byte> bytes)
 {
     /// <summary>The unread bits of an octet, below a leading one. Consecutive bits share an octet.</summary>
     private int _bits;

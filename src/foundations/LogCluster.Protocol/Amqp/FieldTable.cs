@@ -6,7 +6,7 @@ namespace LogCluster.Protocol.Amqp;
 
 /// <summary>An AMQP field table with RabbitMQ's type codes. It stays encoded, so it round-trips byte for byte.</summary>
 /// <param name="Bytes">The entries, without the size before them.</param>
-internal readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
+public readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
 {
     /// <summary>Limits the recursion in tables and arrays.</summary>
     private const int DepthMax = 64;
@@ -62,7 +62,7 @@ internal readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
 
 /// <summary>A table entry, or an unnamed array item. Each typed property is null for a value of another type.</summary>
 /// <param name="Value">The encoded value, without any length prefix.</param>
-internal readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, ReadOnlyMemory<byte> Value)
+public readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, ReadOnlyMemory<byte> Value)
 {
     public string Name => Encoding.UTF8.GetString(NameUtf8.Span);
 

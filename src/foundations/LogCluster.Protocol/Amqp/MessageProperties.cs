@@ -1,145 +1,108 @@
-using System.Buffers.Binary;
-using System.Globalization;
-using System.Text;
-
 namespace LogCluster.Protocol.Amqp;
 
-/// <summary>The AMQP basic properties, encoded as in a content header: flags, then a value for each flag that is set.</summary>
-internal readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
+/// <summary>
+/// The protocol-neutral view of a message's properties, which routing, expiry, priorities and dead-lettering read. The bytes stay as the
+/// publisher encoded them: <see cref="BasicProperties"/> for AMQP 0-9-1, and <see cref="MessageSections"/> for AMQP 1.0. They are converted
+/// only when the other protocol reads them.
+/// </summary>
+public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 {
     /// <summary>The maximum size of published properties. It leaves room for a direct reply-to address.</summary>
-    public const int BytesMax = FrameRoomBytes - 100;
+    public const int BytesMax = BasicProperties.FrameRoomBytes - 100;
 
-    public const int TtlAndPriorityFlags = (1 << ExpirationBit) | (1 << PriorityBit);
+    /// <summary>The bits of the first two octets that announce a TTL or a priority, in both encodings.</summary>
+    public const int TtlAndPriorityFlags = BasicProperties.ExpirationFlag | BasicProperties.PriorityFlag;
 
-    /// <summary>
-    /// The space for properties in the largest AMQP 0-9-1 frame, after 8 bytes of framing and the class, weight and body size.
-    /// </summary>
-    private const int FrameRoomBytes = (128 << 10) - 8 - 12;
+    /// <summary>The annotation with the history of a dead letter: one table for each queue and reason, the latest first.</summary>
+    public const string DeathsAnnotation = "x-death";
 
-    private const int FirstBit = 15;
-    private const int HeadersBit = 13;
-    private const int DeliveryModeBit = 12;
-    private const int PriorityBit = 11;
-    private const int CorrelationIdBit = 10;
-    private const int ReplyToBit = 9;
-    private const int ExpirationBit = 8;
-    private const int MessageIdBit = 7;
-    private const int TimestampBit = 6;
-    private const int UserIdBit = 4;
-    private const int LastBit = 2;
+    public bool IsAmqp10 => Bytes.Span is [_, MessageSections.Marker, ..];
 
-    /// <summary>Properties that contain only delivery mode 2 (persistent).</summary>
-    public static MessageProperties Persistent { get; } = new(new byte[] { 0x10, 0, 2 });
+    /// <summary>The headers; for AMQP 1.0, the application properties and the annotations that begin with x-.</summary>
+    public IEnumerable<Field> Headers => IsAmqp10 ? PropertyConversion.HeadersOf(Sections) : Basic.Headers.Fields;
 
-    /// <summary>The property names of AMQP 0-9-1, in the order of their flags from the highest bit on.</summary>
-    public static IReadOnlyList<string> Names { get; } =
-        (
-            "content_type content_encoding headers delivery_mode priority correlation_id reply_to expiration message_id timestamp type "
-            + "user_id app_id cluster_id"
-        ).Split(' ');
+    public byte? Priority => IsAmqp10 ? Sections.Priority : Basic.Priority;
 
-    public FieldTable Headers => Has(HeadersBit) ? new(Bytes[Find(HeadersBit)][sizeof(int)..]) : default;
+    public string? UserId => IsAmqp10 ? Sections.UserId : Basic.UserId;
 
-    public byte? Priority => Has(PriorityBit) ? Bytes.Span[Find(PriorityBit)][0] : null;
+    /// <summary>The TTL in milliseconds as text, which an AMQP 0-9-1 publisher may have filled with anything; null without a TTL.</summary>
+    public string? Expiration =>
+        !IsAmqp10 ? Basic.Expiration
+        : Sections.TtlMs is { } ms ? $"{ms}"
+        : null;
 
-    public ReadOnlySpan<byte> EncodedCorrelationId => Bytes.Span[Find(CorrelationIdBit)];
+    /// <summary>The array of further routing keys that consumers see. Application properties of AMQP 1.0 never route.</summary>
+    public Field? VisibleKeys => IsAmqp10 ? FieldOf(Sections.Annotations[PropertyConversion.CcAnnotation]) : Basic.Headers.Find("CC");
 
-    public ReadOnlySpan<byte> EncodedMessageId => Bytes.Span[Find(MessageIdBit)];
+    /// <summary>The array of further routing keys that must be removed before delivery.</summary>
+    public Field? HiddenKeys => IsAmqp10 ? null : Basic.Headers.Find("BCC");
 
-    public ReadOnlySpan<byte> EncodedTimestamp => Bytes.Span[Find(TimestampBit)];
+    /// <summary>Whether the properties are still small enough to store and deliver, after annotations were added.</summary>
+    public bool AreDeliverable => IsAmqp10 ? Bytes.Length <= 4 * BytesMax : Basic.FitIntoFrame;
 
-    public string? ReplyTo => TextAt(ReplyToBit);
+    private BasicProperties Basic => new(Bytes);
 
-    public string? UserId => TextAt(UserIdBit);
+    private MessageSections Sections => new(Bytes);
 
-    public string? Expiration => TextAt(ExpirationBit);
+    /// <summary>Throws <see cref="AmqpException"/> if published properties of this size exceed <see cref="BytesMax"/>.</summary>
+    public static void CheckPublishedSize(int bytes)
+    {
+        if (bytes > BytesMax)
+            throw AmqpException.Precondition($"the properties of a message may have at most {BytesMax} bytes");
+    }
 
-    /// <summary>The expiration property in milliseconds; null if it is absent or not a number.</summary>
-    public long? TtlMs => long.TryParse(Expiration, NumberStyles.None, CultureInfo.InvariantCulture, out var ms) ? ms : null;
+    /// <summary>Returns one of the <see cref="Headers"/> by its ASCII name, or null.</summary>
+    public Field? FindHeader(string name) =>
+        IsAmqp10 ? FieldOf(Sections.Annotations[name]) ?? FieldOf(Sections.ApplicationProperties[name]) : Basic.Headers.Find(name);
 
-    public bool FitIntoFrame => Bytes.Length <= FrameRoomBytes;
+    /// <summary>Returns the TTL of a message that entered its queue at this wall-clock time. An absolute expiry time wins.</summary>
+    public long? TtlMsFrom(long startMs) =>
+        !IsAmqp10 ? Basic.TtlMs
+        : Sections.ExpiryMs is { } expiryMs ? Math.Max(0, expiryMs - Math.Max(0, startMs))
+        : Sections.TtlMs;
 
-    private ushort Flags => new FieldReader(Bytes).Short();
+    /// <summary>Returns the properties for an AMQP 0-9-1 consumer.</summary>
+    /// <param name="hasBody">Whether the message body is not empty.</param>
+    public BasicProperties ToBasic(bool hasBody = true) => IsAmqp10 ? PropertyConversion.ToBasic(Sections, hasBody) : Basic;
 
-    /// <summary>
-    /// Validates the properties. Throws <see cref="AmqpException"/> if they are malformed or exceed a frame, which would break a consumer.
-    /// </summary>
+    /// <summary>Returns the sections for an AMQP 1.0 consumer.</summary>
+    public MessageSections ToSections() => IsAmqp10 ? Sections : PropertyConversion.ToSections(Basic);
+
+    /// <summary>Validates stored properties. Throws <see cref="AmqpException"/> if they are malformed.</summary>
     public void Check()
     {
-        if (Find(LastBit).End.Value != Bytes.Length || Flags % (1 << LastBit) != 0 || !FitIntoFrame)
-            throw new AmqpException(ReplyCode.FrameError, "the properties of a message are malformed, or too large for a frame");
-        FieldTable.Checked(Headers.Bytes);
+        if (IsAmqp10 && AreDeliverable)
+            Sections.Check();
+        else
+            Basic.Check();
     }
 
-    /// <summary>Returns the properties that are present, as fields with their <see cref="Names"/>.</summary>
-    public List<Field> ToFields()
+    /// <summary>Adds or replaces broker annotations, which are headers in AMQP 0-9-1.</summary>
+    /// <param name="mustFit">Whether to drop the publisher's largest headers if the properties would exceed an AMQP 0-9-1 frame.</param>
+    public MessageProperties WithAnnotations(Field[] added, bool mustFit = false)
     {
-        List<Field> fields = [];
-        var reader = new FieldReader(Bytes[sizeof(short)..]);
-        for (var bit = FirstBit; bit >= LastBit; bit--)
-        {
-            if (!Has(bit))
-                continue;
-            var (type, value) = ReadValue(ref reader, bit);
-            fields.Add(new(Encoding.ASCII.GetBytes(Names[FirstBit - bit]), type, value));
-        }
-
-        return fields;
+        if (IsAmqp10)
+            return WithAnnotations(TypedValue.Read(ValueWriter.Encode(writer => writer.Annotations(added))));
+        var kept = HeadersExcept(added);
+        return new((mustFit ? Basic.WithFittingHeaders(kept, added) : Basic.WithHeaders(FieldTable.Of([.. kept, .. added]))).Bytes);
     }
 
-    public MessageProperties WithHeaders(FieldTable headers)
+    /// <summary>Merges a map of AMQP 1.0 annotations.</summary>
+    public MessageProperties WithAnnotations(TypedValue added) =>
+        IsAmqp10
+            ? new(Sections.WithAnnotations(added).Bytes)
+            : WithAnnotations([.. added.ToFields().Where(PropertyConversion.IsAnnotation)]);
+
+    public MessageProperties WithoutExpiration() => new(IsAmqp10 ? Sections.WithoutExpiration().Bytes : Basic.WithoutExpiration().Bytes);
+
+    public MessageProperties WithoutHiddenKeys() =>
+        HiddenKeys is { } keys ? new(Basic.WithHeaders(FieldTable.Of(HeadersExcept([keys]))).Bytes) : this;
+
+    private static Field? FieldOf(TypedValue value) => value.IsNull ? null : value.ToField();
+
+    private List<Field> HeadersExcept(Field[] fields)
     {
-        Span<byte> size = stackalloc byte[sizeof(int)];
-        BinaryPrimitives.WriteInt32BigEndian(size, headers.Bytes.Length);
-        return With(HeadersBit, size, headers.Bytes.Span);
-    }
-
-    /// <param name="address">In ASCII.</param>
-    public MessageProperties WithReplyTo(string address) => With(ReplyToBit, [(byte)address.Length], Encoding.ASCII.GetBytes(address));
-
-    /// <summary>Adds a header, or replaces it.</summary>
-    public MessageProperties WithHeader(Field header) =>
-        WithHeaders(FieldTable.Of(Headers.Fields.Where(field => field.Name != header.Name).Append(header)));
-
-    public MessageProperties WithoutExpiration() => With(ExpirationBit, [], []);
-
-    /// <param name="size">The length prefix; empty to remove the property.</param>
-    private MessageProperties With(int bit, ReadOnlySpan<byte> size, ReadOnlySpan<byte> value)
-    {
-        var old = Find(bit);
-        byte[] bytes = [.. Bytes.Span[..old.Start], .. size, .. value, .. Bytes.Span[old.End..]];
-        BinaryPrimitives.WriteUInt16BigEndian(bytes, (ushort)(size.IsEmpty ? Flags & ~(1 << bit) : Flags | (1 << bit)));
-        return new(bytes);
-    }
-
-    private static (char Type, ReadOnlyMemory<byte> Value) ReadValue(ref FieldReader reader, int bit) =>
-        bit switch
-        {
-            HeadersBit => ('F', reader.LongBytes()),
-            DeliveryModeBit or PriorityBit => ('B', reader.Take(1)),
-            TimestampBit => ('T', reader.Take(sizeof(long))),
-            _ => ('S', reader.ShortBytes()),
-        };
-
-    private bool Has(int bit) => (Flags & (1 << bit)) != 0;
-
-    private string? TextAt(int bit) => Has(bit) ? Encoding.UTF8.GetString(Bytes.Span[Find(bit)][1..]) : null;
-
-    /// <summary>Returns the byte range of a property, including its length prefix. The range is empty if the property is absent.</summary>
-    private Range Find(int wanted)
-    {
-        var reader = new FieldReader(Bytes);
-        var flags = reader.Short();
-        var start = 0;
-        for (var bit = FirstBit; bit >= wanted; bit--)
-        {
-            start = reader.Position;
-            if ((flags & (1 << bit)) == 0)
-                continue;
-            _ = ReadValue(ref reader, bit);
-        }
-
-        return start..reader.Position;
+        var names = fields.Select(field => field.Name).ToHashSet(StringComparer.Ordinal);
+        return [.. Headers.Where(header => !names.Contains(header.Name))];
     }
 }

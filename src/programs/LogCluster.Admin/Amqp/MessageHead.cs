@@ -23,7 +23,7 @@ public static class MessageHead
         )
             return null;
         Field[] route = [Field.Of("exchange", message.Exchange), Field.Of("routing_key", TextOf(message.RoutingKey))];
-        return ObjectOf(route.Concat(message.Properties.ToFields()), DepthMax);
+        return ObjectOf(route.Concat(message.BasicProperties.ToFields()), DepthMax);
     }
 
     /// <summary>

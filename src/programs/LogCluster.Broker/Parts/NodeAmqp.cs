@@ -1,4 +1,5 @@
 using LogCluster.Amqp;
+using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Management;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -55,7 +56,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     }
 
     /// <summary>The protocol for a listener. Call <see cref="Open"/> first.</summary>
-    public ISessionProtocol Serve() => new AmqpNode(Require()).Protocol;
+    public ISessionProtocol Serve() => Require().Serve(new AmqpProtocol());
 
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
     public Task<ManagementResponse> ManageAsync(ManagementRequest request) => new AmqpNode(Require()).ManageAsync(request);

@@ -1,10 +1,8 @@
-using LogCluster.Amqp.Wire;
 using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Clients;
 
-namespace LogCluster.Amqp.Connections;
+namespace LogCluster.QueueService.Clients;
 
 /// <summary>
 /// Gathers the frames of a turn, so that they leave with one system call. While the client does not read, small frames go on gathering.
@@ -40,8 +38,6 @@ internal sealed class SessionOutput(ClientSession session)
 
     /// <summary>More than deliveries alone would cause.</summary>
     public bool IsOverfull => UnsentBytes > UnsentBytesMax + (2L * AmqpMessage.BodyBytesMax);
-
-    public FrameWriter Method(ushort channel, MethodId id) => FrameWriter.Method(Buffer, channel, id);
 
     /// <summary>The end of each send causes a turn of the strand.</summary>
     public void Flush()
