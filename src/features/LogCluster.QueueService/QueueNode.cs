@@ -56,7 +56,13 @@ public sealed class QueueNode : ILinkReceiver
         _topologyLeader = new(node, _provisioner);
         _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
         _frontend = new(node, topology, _links, new(topology, _links, node));
-        _leaders = new(topology, _provisioner, _frontend.Writers, _links, node);
+        _leaders = new(
+            topology,
+            _provisioner,
+            new(node, topology, _frontend.Writers, new DeadLetterQueueCreator(_frontend).Request),
+            _links,
+            node
+        );
         _cleaner = new(topology, node);
         node.Authorizer.PermitsQueueStorage = new StorageAccess(node, topology).Permits;
     }

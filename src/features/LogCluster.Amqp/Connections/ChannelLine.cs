@@ -12,7 +12,7 @@ namespace LogCluster.Amqp.Connections;
 ///                           +--an error--> failed: all is dropped --channel.close-ok--^
 /// </code>
 /// </summary>
-internal sealed class ChannelLine(ushort number, AmqpConnection connection, ClientSession session) : IChannel
+internal sealed class ChannelLine(ushort number, AmqpConnection connection, ClientSession session) : IPublisherChannel, IConsumerChannel
 {
     private readonly Queue<ClientMethod> _methods = new();
     private OpenChannel? _open;
@@ -65,8 +65,8 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
                 Consumers = [.. open.Consumers.All.Select(consumer => consumer.Facts)],
             };
 
-    public void Deliver(string consumerTag, ulong tag, bool isRedelivered, AmqpMessage message) =>
-        EndWith(Method(MethodId.BasicDeliver).Text(consumerTag).LongLong(tag).Bit(isRedelivered).Raw(message.Route), message);
+    public void Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message) =>
+        EndWith(Method(MethodId.BasicDeliver).Text(consumerTag).LongLong(tag).Bit(history.IsRedelivered).Raw(message.Route), message);
 
     public void DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
         EndWith(Method(MethodId.BasicGetOk).LongLong(tag).Bit(isRedelivered).Raw(message.Route).Long(readyCount), message);

@@ -48,6 +48,10 @@ public sealed class ConsumerHolds
     public bool IsRedelivery(OpenRecord record) =>
         record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _failpoints.FlagsInherited);
 
+    /// <summary>Returns the failed deliveries of a record. One that a former leader may have made counts, since nobody claimed it.</summary>
+    public int FailureCountOf(OpenRecord record) =>
+        Math.Max((int)record.DeliveryCount, IsRedelivery(record) && !record.WasReturned ? 1 : 0);
+
     /// <summary>False if the record must wait until the driver has stored the <see cref="DeliveryMarks"/>.</summary>
     public bool TryReserve(OpenRecord record)
     {

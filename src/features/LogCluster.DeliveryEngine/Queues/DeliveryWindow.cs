@@ -93,6 +93,8 @@ public sealed class DeliveryWindow
         Members = new(this, stored, failpoints);
         Consumers = new(this, failpoints);
         Dead.TotalCount = stored.Notes?.Dead ?? 0;
+        foreach (var annotated in declared.Annotations.Where(one => one.Offset < logEndOffset))
+            Annotations[annotated.Offset] = annotated.Map.ToArray();
         foreach (var (offset, reason, isRouted) in Dead.Restore(declared))
         {
             if (offset < logEndOffset && Open(offset) is { State: RecordState.Blocked } record)
@@ -116,6 +118,8 @@ public sealed class DeliveryWindow
     public ConsumerHolds Consumers { get; }
 
     public DeadRecords Dead { get; } = new();
+
+    public RecordAnnotations Annotations { get; } = new();
 
     /// <summary>Null unless consumers get records from a log.</summary>
     public DeliveryMarks? Marks { get; init; }
@@ -158,7 +162,7 @@ public sealed class DeliveryWindow
     public int UnlimitedCount => Consumers.UnackedCount + Dead.RoutedCount;
 
     /// <summary>An estimate of its memory, without the content of the records.</summary>
-    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes;
+    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes;
 
     /// <summary>It admits beyond its capacity if all its available records wait for the backlog.</summary>
     public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
@@ -171,7 +175,7 @@ public sealed class DeliveryWindow
 
     public bool HasEarlyRecords => _early.Count > 0;
 
-    public bool HasChanges => _backlog.HasChanges || Dead.HasChanges || Marks?.HasChanges == true;
+    public bool HasChanges => _backlog.HasChanges || Dead.HasChanges || Annotations.HasChanges || Marks?.HasChanges == true;
 
     /// <summary>When the next lock or back-off ends.</summary>
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
@@ -396,9 +400,10 @@ public sealed class DeliveryWindow
         notes.DeliveryMarks = Marks?.BeginWrite() ?? [];
         var declared = new DeclaredNotes();
         _backlog.Describe(declared, _open);
+        Annotations.Describe(declared, offset => _byOffset.ContainsKey(offset) || _backlog.Contains(offset));
         // The next leader finds other deaths again by itself, or has them in the ranges.
         Dead.Describe(declared, record => Settings.HasRouter ? record.Reason == DeathReason.Rejected : _backlog is PriorityBacklog);
-        notes.Declared = declared is { Letters: [], Cursors: [], Tails: [] } ? [] : VersionPrefix.Encode(declared);
+        notes.Declared = declared is { Letters: [], Cursors: [], Tails: [], Annotations: [] } ? [] : VersionPrefix.Encode(declared);
         return _backlog.TakeChanges(StartOffset);
     }
 

@@ -81,7 +81,7 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>Whether the leader has registered the consumers and stored all settlements, or the attachment has ended.</summary>
     public bool IsStored => HasEnded || (IsKnown && _unstored.Count == 0 && _next is null);
 
-    /// <summary>Whether a basic.get is waiting for the leader's response.</summary>
+    /// <summary>Whether a basic.get or a drain is waiting for the leader's response.</summary>
     public bool WantsOne { get; private set; }
 
     /// <summary>Whether the <see cref="OutboundLimiter"/> rejected the last report. No messages may be requested meanwhile.</summary>
@@ -99,7 +99,7 @@ internal sealed class Attachment : ILinkReceiver
         }
     }
 
-    public void Settle(long offset, int leaderEpoch, Settlement outcome)
+    public void Settle(long offset, int leaderEpoch, Settlement outcome, ReadOnlyMemory<byte> annotations = default)
     {
         if (!HasEnded)
             Next.Settled.Add(
@@ -108,6 +108,7 @@ internal sealed class Attachment : ILinkReceiver
                     Offset = offset,
                     LeaderEpoch = leaderEpoch,
                     Outcome = (sbyte)outcome,
+                    Annotations = annotations,
                 }
             );
     }
@@ -324,6 +325,7 @@ internal sealed class Attachment : ILinkReceiver
         }
 
         update.IsUrgent = _isLeaving;
+        update.Drains = update.WantsOne && _channel.Credit is not null;
         _session.QueueFrontend.Links.Send(new(_leader), update);
     }
 }

@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Clients;
 /// <param name="prefetch">0 for no limit.</param>
 internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest request, int prefetch)
 {
-    private const string PriorityArgument = "x-priority";
+    public const string PriorityArgument = "x-priority";
     private const string TimeoutArgument = $"x-{QueueOptions.ConsumerTimeoutKey}";
 
     public int Id => id;

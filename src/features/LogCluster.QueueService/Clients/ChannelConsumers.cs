@@ -17,7 +17,7 @@ namespace LogCluster.QueueService.Clients;
 /// other consumers. Their leaders keep their order, and each in turn gets the next free capacity exclusively.
 /// </para>
 /// </summary>
-internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
+internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession session)
 {
     /// <summary>The message credit of a consumer without a prefetch limit. Byte credit still limits it.</summary>
     private const int UnlimitedRoom = 1 << 16;
@@ -60,6 +60,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     private ulong _lastTag;
     private int _prefetch;
     private int _globalPrefetch;
+    private uint? _credit;
     private long _partitionCheckAtMs = long.MaxValue;
 
     /// <summary>The no-ack flag of the pending basic.get; null if none is pending.</summary>
@@ -85,9 +86,20 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     /// <summary>The prefetch count for new consumers.</summary>
     public int Prefetch => _prefetch;
 
+    /// <summary>The number of further deliveries that a link accepts; null for a channel, which has a prefetch limit instead.</summary>
+    public uint? Credit
+    {
+        get => _credit;
+        set
+        {
+            _credit = value;
+            _needCredit.UnionWith(_byTag.Values);
+        }
+    }
+
     private AmqpContext Node => session.Node;
 
-    /// <inheritdoc cref="IChannel.IsOutputFull"/>
+    /// <inheritdoc cref="IConsumerChannel.IsOutputFull"/>
     public bool IsOutputFull => channel.IsOutputFull;
 
     public bool Has(string tag) => _byTag.ContainsKey(tag);
@@ -157,13 +169,39 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
         return _getNoAck is null;
     }
 
-    public void Settle(UnsettledDelivery delivery, Settlement outcome)
+    /// <summary>
+    /// Completes when the leaders have delivered all that the <see cref="Credit"/> allows, including this connection's earlier publishes.
+    /// A leader that does not respond in time has no messages available, so a client never waits long.
+    /// </summary>
+    public async Task DrainAsync()
     {
-        // In any other queue, each requeue is a failed attempt.
-        if (outcome == Settlement.Returned && !delivery.Attachment.Queue.Record.FollowsRabbit43)
+        const int TimeoutMs = 10_000;
+        var (attachments, endMs) = (_attachments.Values.SelectMany(ofQueue => ofQueue).ToList(), Node.MonotonicMs + TimeoutMs);
+        if (attachments is [var first, ..])
+            await session.WaitForPublishesAsync(session.PublishesTo(first.Queue));
+
+        // The response to an earlier drain says nothing about the present credit.
+        await WaitForResponsesAsync();
+        if (!IsOver())
+            attachments.ForEach(attachment => attachment.AskForOne());
+        await WaitForResponsesAsync();
+
+        bool IsOver() => _credit == 0 || _byTag.Count == 0 || Node.MonotonicMs >= endMs;
+        Task WaitForResponsesAsync() =>
+            session.Waits.ForeverAsync(() => IsOver() || !attachments.Exists(attachment => attachment.WantsOne));
+    }
+
+    /// <param name="annotations">The encoded annotations that the consumer adds to the message.</param>
+    public void Settle(UnsettledDelivery delivery, Settlement outcome, ReadOnlyMemory<byte> annotations = default)
+    {
+        // Before RabbitMQ 4.3, each requeue by a channel is a failed attempt.
+        var queue = delivery.Attachment.Queue;
+        if (outcome == Settlement.Returned && _credit is null && !queue.Record.FollowsRabbit43)
+            outcome = Settlement.Requeued;
+        if (outcome == Settlement.Rejected && delivery.Attachment.Options.KeepsRejected)
             outcome = Settlement.Requeued;
         Unsettled.Remove(delivery);
-        delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, outcome);
+        delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, outcome, annotations);
         if (delivery.Consumer is not { } consumer)
             return;
         consumer.UnsettledCount--;
@@ -172,10 +210,10 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     }
 
     /// <summary>Cancels all consumers, requeues all unacknowledged messages, and waits until that is stored.</summary>
-    public async Task CloseAsync()
+    public async Task CloseAsync(Settlement requeue = Settlement.Requeued)
     {
         _byTag.Values.ToList().ForEach(Remove);
-        Unsettled.All.ToList().ForEach(delivery => Settle(delivery, Settlement.Requeued));
+        Unsettled.All.ToList().ForEach(delivery => Settle(delivery, requeue));
         var attachments = _attachments.Values.SelectMany(ofQueue => ofQueue).ToList();
         attachments.ForEach(attachment => attachment.Leave());
         _partitionCheckAtMs = long.MaxValue;
@@ -269,8 +307,11 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     }
 
     /// <summary>Delivers a message with the next delivery tag.</summary>
-    public void Deliver(string consumerTag, bool isRedelivered, AmqpMessage message) =>
-        channel.Deliver(consumerTag, ++_lastTag, isRedelivered, message);
+    public void Deliver(string consumerTag, DeliveryHistory history, AmqpMessage message)
+    {
+        _credit--;
+        channel.Deliver(consumerTag, ++_lastTag, history, message);
+    }
 
     /// <summary>Charges deliveries to the client's quota and records them in the node's metrics.</summary>
     public void Charge(int count, long bytes)
@@ -333,6 +374,8 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
     {
         if (consumer.Status == ConsumerStatus.New || session.IsEnding || channel.HasFailed)
             return 0;
+        if (_credit is { } credit)
+            return (int)Math.Min(credit, UnlimitedRoom);
         var own = consumer.Prefetch == 0 ? UnlimitedRoom : consumer.Prefetch - consumer.UnsettledCount;
         var shared = _globalPrefetch == 0 ? UnlimitedRoom : _globalPrefetch - Unsettled.PushedCount;
         return consumer.NoAck ? UnlimitedRoom : Math.Max(0, Math.Min(own, shared));
@@ -352,9 +395,9 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
                 continue;
             }
 
-            Deliver(consumer.Tag, message.IsRedelivered, content);
-            content.Release();
-            Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck);
+            Deliver(consumer.Tag, new(message.IsRedelivered, message.FailureCount), content);
+content.Release();
+            Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck && !channel.HasFailed);
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
             consumer.Status = ConsumerStatus.Active;
             _passedOver.Remove(feed);
@@ -412,7 +455,7 @@ internal sealed class ChannelConsumers(IChannel channel, ClientSession session)
             1,
             Math.Clamp(session.OutboundLimiter.CreditBytes, 1, CreditBytesMax)
         );
-        var isBusy = session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs;
+        var isBusy = channel.IsBusy || session.Connection.UnsentBytes >= bytes || session.ThrottledUntilMs > Node.MonotonicMs;
         var favoured = isBusy ? null : NextOffer();
         foreach (var consumer in _needCredit.Where(consumer => _byTag.GetValueOrDefault(consumer.Tag) == consumer))
         {

@@ -15,7 +15,7 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class ChannelPublisher
 {
-    private readonly IChannel _channel;
+    private readonly IPublisherChannel _channel;
     private readonly ClientSession _session;
     private readonly Action _onDone;
     private readonly MemoryCharge _transactionMemory;
@@ -31,7 +31,7 @@ internal sealed class ChannelPublisher
     private long _progressMs;
     private bool _isNoticePosted;
 
-    public ChannelPublisher(IChannel channel, ClientSession session)
+    public ChannelPublisher(IPublisherChannel channel, ClientSession session)
     {
         _channel = channel;
         _session = session;
@@ -166,9 +166,7 @@ internal sealed class ChannelPublisher
         var exchange =
             request.Exchange.Length == 0
                 ? null
-                : _session.FindExchange(request.Exchange, AclOperation.Write) ?? throw _session.NotFound("exchange", request.Exchange);
-        if (exchange is { Record.IsInternal: true })
-            throw new AmqpException(ReplyCode.AccessRefused, $"cannot publish to internal {exchange}");
+                : _session.FindPublishTarget(request.Exchange) ?? throw _session.NotFound("exchange", request.Exchange);
 
         var routed = new Routed(Prepare(request.Message.WithoutBody(), replyAddress), exchange, request.Mandatory);
 

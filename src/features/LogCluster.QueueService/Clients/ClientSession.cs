@@ -35,7 +35,10 @@ internal sealed class ClientSession
         Permissions = new(Node, connection.Caller);
         _hostPermissions = new(frontend, connection.Caller);
         Admission = new(frontend, user, virtualHost);
-        InboundLimiter = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing);
+        InboundLimiter = new(ShareOf(Node.Budgets.AmqpPublishes), Node, Strand.Wake, connection.Closing)
+        {
+            TransferBudget = ShareOf(Node.Budgets.AmqpTransfers),
+        };
         OutboundLimiter = new(ShareOf(Node.Budgets.AmqpDeliveries), this);
         _objects = new(ShareOf(Node.Budgets.AmqpObjects));
     }
@@ -129,7 +132,10 @@ internal sealed class ClientSession
     {
         const int ObjectBytes = 1_500;
         if (change > 0 && _objects.Bytes + (change * ObjectBytes) > _objects.Budget.FreeBytes)
-            throw new AmqpException(ReplyCode.ResourceError, "the node has no memory for more channels and consumers of this connection");
+            throw new AmqpException(
+                ReplyCode.ResourceError,
+                "the node has no memory for more channels, links and consumers of this connection"
+            );
         _objects.Set(_objects.Bytes + (change * ObjectBytes));
     }
 
@@ -197,6 +203,14 @@ internal sealed class ClientSession
         && Permissions.AllowsWithPermission(AclOperation.Describe, found?.Protection ?? ProtectionOf(name))
             ? found
             : Guard(found, kind, name, AclOperation.Describe);
+
+    /// <summary>Finds an exchange to which the client may publish.</summary>
+    public AmqpExchange? FindPublishTarget(string name) =>
+        FindExchange(name, AclOperation.Write) switch
+        {
+            { Record.IsInternal: true } closed => throw new AmqpException(ReplyCode.AccessRefused, $"cannot publish to internal {closed}"),
+            var exchange => exchange,
+        };
 
     /// <summary>Finds a queue to which the client may publish through the default exchange.</summary>
     public AmqpQueue? FindDirectTarget(string name)

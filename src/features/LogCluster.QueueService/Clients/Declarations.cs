@@ -7,6 +7,11 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>The rules that the declarations of exchanges and of queues share.</summary>
 internal static class Declarations
 {
+    public const string GeneratedPrefix = "amq.gen-";
+
+    /// <summary>Returns whether the server chose a name.</summary>
+    public static bool IsGenerated(string name) => name.StartsWith(GeneratedPrefix, StringComparison.Ordinal);
+
     /// <summary>Returns whether a name has the prefix reserved for the server.</summary>
     public static bool IsReserved(string name) => name.StartsWith("amq.", StringComparison.Ordinal);
 

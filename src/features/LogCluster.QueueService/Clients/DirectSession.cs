@@ -12,7 +12,7 @@ namespace LogCluster.QueueService.Clients;
 /// those of any client, with the same checks, quotas, budgets and audit log. A rejected operation throws <see cref="AmqpException"/>. One
 /// call at a time, within the callback of <see cref="UseAsync"/>.
 /// </summary>
-internal sealed class DirectSession : IStrandOwner, IChannel
+internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumerChannel
 {
     private readonly ClientSession _session;
     private readonly ChannelPublisher _publisher;
@@ -32,9 +32,9 @@ internal sealed class DirectSession : IStrandOwner, IChannel
         _consumers = new(this, _session);
     }
 
-    bool IChannel.HasFailed => _failure is not null;
+    bool IConsumerChannel.HasFailed => _failure is not null;
 
-    bool IChannel.IsOutputFull => false;
+    bool IConsumerChannel.IsOutputFull => false;
 
     /// <summary>
     /// Runs a callback on a new session. On completion, its settlements are stored and unacknowledged messages are requeued.
@@ -138,21 +138,21 @@ internal sealed class DirectSession : IStrandOwner, IChannel
     /// <summary>Settles all unacknowledged messages of the session.</summary>
     public void SettleAll(Settlement outcome) => _consumers.Unsettled.All.ToList().ForEach(held => _consumers.Settle(held, outcome));
 
-    void IChannel.Touch() { }
+    void IConsumerChannel.Touch() { }
 
     void IChannel.Post(Action action) => _session.Strand.Post(action);
 
-    void IChannel.Deliver(string consumerTag, ulong tag, bool isRedelivered, AmqpMessage message) =>
+    void IConsumerChannel.Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message) =>
         throw new InvalidOperationException("A direct session has no consumers.");
 
-    void IChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
+    void IConsumerChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
         _taken = new(message.Unpooled(), isRedelivered, readyCount);
 
-    void IChannel.Cancel(string consumerTag) { }
+    void IConsumerChannel.Cancel(string consumerTag) { }
 
-    void IChannel.Confirm(ulong lastNumber, int count, bool isTaken) => _isRefused = !isTaken;
+    void IPublisherChannel.Confirm(ulong lastNumber, int count, bool isTaken) => _isRefused = !isTaken;
 
-    void IChannel.Return(AmqpMessage message) => _isReturned = true;
+    void IPublisherChannel.Return(AmqpMessage message) => _isReturned = true;
 
     void IStrandOwner.OnTurnBeginning() => _session.BeginTurn();
 

@@ -29,16 +29,24 @@ internal readonly struct ExchangeOperations(ClientSession session)
         {
             if (session.Topology.FindExchange(session.VirtualHost, name) is null)
                 await session.ChangeAsync(
-                    new ExchangeRecord
-                    {
-                        VirtualHost = session.VirtualHost,
-                        Name = name,
-                        Resource = session.ResourceOf(name).Name,
-                        Type = type,
-                        IsDurable = true,
-                    }
+                    RecordOf(name, new(name, type, Durable: true, AutoDelete: false, Internal: false, default), owner: "")
                 );
         }
+    }
+
+    /// <summary>
+    /// Creates a temporary topic: a direct exchange, so that no wildcard matches it, with the name of an exclusive queue. That queue gets no
+    /// messages. It identifies the connection that may subscribe, and its binding keeps the auto-delete exchange alive.
+    /// </summary>
+    public async Task CreateTemporaryTopicAsync(string queue)
+    {
+        session.FindExchange(queue, AclOperation.Read);
+        session.FindQueue(queue, AclOperation.Write);
+        var request = new ExchangeRequest(queue, "direct", Durable: false, AutoDelete: true, Internal: false, default);
+        (
+            await session.ChangeAsync(RecordOf(queue, request, session.Permissions.AsOwnerOf(session.ProtectionOf(queue), next: null)))
+        ).ThrowIfRefused();
+        await BindAsync(new(queue, queue, IsToQueue: true, Key: "owner", default));
     }
 
     public async Task DeclareAsync(ExchangeRequest request)
@@ -132,6 +140,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
                 : session.NotFound(request.IsToQueue ? "queue" : Kind, targetName);
         }
 
+        if (Declarations.IsGenerated(source.Name))
+            session.Unlocked(session.Topology.FindQueue(session.VirtualHost, source.Name) ?? throw session.NotFound(Kind, source.Name));
         var binding = new BindingRecord
         {
             Source = source.Id,
@@ -201,10 +211,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
             _ = PlanDelayQueue(name, mustHash: false);
     }
 
-    private async Task CreateAsync(string name, ExchangeRequest request)
-    {
-        CheckNew(name, request);
-        var record = new ExchangeRecord
+    private ExchangeRecord RecordOf(string name, ExchangeRequest request, string owner) =>
+        new()
         {
             VirtualHost = session.VirtualHost,
             Name = name,
@@ -214,8 +222,14 @@ internal readonly struct ExchangeOperations(ClientSession session)
             IsAutoDelete = request.AutoDelete,
             IsInternal = request.Internal,
             Arguments = request.Arguments.Bytes,
-            Owner = session.Permissions.AsOwnerOf(session.ProtectionOf(name), request.Arguments.Find(AmqpExchange.AlternateArgument)?.Text),
+            Owner = owner,
         };
+
+    private async Task CreateAsync(string name, ExchangeRequest request)
+    {
+        CheckNew(name, request);
+        var alternate = request.Arguments.Find(AmqpExchange.AlternateArgument)?.Text;
+        var record = RecordOf(name, request, session.Permissions.AsOwnerOf(session.ProtectionOf(name), alternate));
         AmqpPolicy.CheckCost(session.Topology.Policies, new AmqpExchange(record));
         (request.Type == DelayedExchanges.Type ? await CreateDelayedAsync(record) : await session.ChangeAsync(record)).ThrowIfRefused();
         session.Permissions.Audit($"declared {Destination.Describe(Kind, name, session.VirtualHost)}");

@@ -8,20 +8,27 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal interface IChannel
 {
+    /// <summary>Runs an action on the strand. Its <see cref="AmqpException"/> closes the channel. Thread-safe.</summary>
+    void Post(Action action);
+}
+
+/// <summary>The callbacks of <see cref="ChannelConsumers"/>.</summary>
+internal interface IConsumerChannel : IChannel
+{
     /// <summary>Whether the channel is about to close with an error.</summary>
     bool HasFailed { get; }
 
     /// <summary>Whether the client's output buffer is full, so the service holds back messages that have no credit.</summary>
     bool IsOutputFull { get; }
 
+    /// <summary>Whether messages should stay in their queues for now, although the consumers have room.</summary>
+    bool IsBusy => false;
+
     /// <summary>Schedules a flush of the publisher and the consumers at the end of this turn.</summary>
     void Touch();
 
-    /// <summary>Runs an action on the strand. Its <see cref="AmqpException"/> closes the channel. Thread-safe.</summary>
-    void Post(Action action);
-
     /// <param name="tag">Names the delivery in its settlement.</param>
-    void Deliver(string consumerTag, ulong tag, bool isRedelivered, AmqpMessage message);
+    void Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message);
 
     /// <summary>Sends the result of <see cref="ChannelConsumers.TryGetAsync"/>.</summary>
     /// <param name="readyCount">The number of ready messages that remain in the queue.</param>
@@ -29,10 +36,19 @@ internal interface IChannel
 
     /// <summary>Notifies the client that the server cancelled a consumer, for example because its queue was deleted.</summary>
     void Cancel(string consumerTag);
+}
 
+/// <summary>The callbacks of <see cref="ChannelPublisher"/>.</summary>
+internal interface IPublisherChannel : IChannel
+{
     /// <summary>Acks or nacks consecutive publishes, up to and including the given sequence number.</summary>
     void Confirm(ulong lastNumber, int count, bool isTaken);
 
     /// <summary>Returns an unroutable mandatory message to the client.</summary>
     void Return(AmqpMessage message);
 }
+
+/// <summary>What happened to a message before this delivery.</summary>
+/// <param name="IsRedelivered">Whether a client may have received it before.</param>
+/// <param name="FailureCount">The failed deliveries. A queue without a delivery limit counts only the first.</param>
+public readonly record struct DeliveryHistory(bool IsRedelivered, int FailureCount);

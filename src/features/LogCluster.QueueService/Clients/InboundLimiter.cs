@@ -37,6 +37,9 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
 
     public MemoryBudget Budget => budget;
 
+    /// <summary>The user's share of the memory for link transfers that are not published yet.</summary>
+    public required MemoryBudget TransferBudget { get; init; }
+
     /// <summary>The monotonic time at which the receive loop blocked; <see cref="long.MaxValue"/> while it is reading.</summary>
     public long WaitingSinceMs => Volatile.Read(ref _waitingSinceMs);
 
@@ -53,13 +56,24 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
     /// <param name="incompleteBytes">The bytes of messages that are still arriving on other channels.</param>
     public ValueTask AdmitMessageAsync(int bytes, long incompleteBytes)
     {
-        var pendingBytesMax = Math.Max(PendingMessageBytes, (long)PendingLargeMessages * bytes);
-        var needed = _admitted.Messages - incompleteBytes - Math.Min(pendingBytesMax, Budget.FreeBytes / BudgetParts);
+        var needed = _admitted.Messages - incompleteBytes - PendingBytesMax(bytes);
         _admitted.Messages += bytes;
         if (_releasedMessages.Current < needed)
             return WaitAsync(_releasedMessages, needed, bytes, incompleteBytes);
         return Budget.TryAcquire(bytes) ? default : WaitAsync(_releasedMessages, needed, bytes, incompleteBytes);
     }
+
+    /// <summary>Waits for a buffer from <see cref="TransferBudget"/>, to which disposing it returns the bytes.</summary>
+    /// <param name="incompleteBytes">The bytes that the connection holds for incomplete deliveries.</param>
+    public async ValueTask<PooledBuffer> RentTransferAsync(int bytes, long incompleteBytes)
+    {
+        if (!TransferBudget.TryAcquire(bytes))
+            await WaitAsync(_releasedMethods, needed: 0, bytes, incompleteBytes, TransferBudget);
+        return new(bytes, TransferBudget);
+    }
+
+    /// <summary>Returns how many bytes a connection or a link may have in flight before it publishes a message of this size.</summary>
+    internal long PendingBytesMax(int messageBytes) => Math.Min(Math.Max(PendingMessageBytes, (long)PendingLargeMessages * messageBytes), Budget.FreeBytes / BudgetParts);
 
     public void ReleaseMethod(int bytes) => _released.Methods += bytes;
 
@@ -80,7 +94,7 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
         _releasedMessages.Advance(_released.Messages);
     }
 
-    private async ValueTask WaitAsync(OffsetMonitor released, long needed, int budgetBytes, long incompleteBytes)
+    private async ValueTask WaitAsync(OffsetMonitor released, long needed, int budgetBytes, long incompleteBytes, MemoryBudget? from = null)
     {
         Volatile.Write(ref _waitingSinceMs, node.MonotonicMs);
         onWaiting();
@@ -89,7 +103,7 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
             while (await released.WaitForAsync(needed, CheckInterval) != WaitOutcome.Reached)
                 closing.ThrowIfCancellationRequested();
             if (budgetBytes > 0)
-                await Budget.AcquireAsync(budgetBytes, incompleteBytes, closing);
+                await (from ?? Budget).AcquireAsync(budgetBytes, incompleteBytes, closing);
         }
         catch (OperationCanceledException e)
         {

@@ -26,6 +26,13 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         var letter = composed.Unpooled();
         composed.Release();
         var deadLetters = request is { Target: null, Discards: false } && queue.Options.DeadLetterExchange is not null;
+        if (deadLetters && route.MissingQueue is { } missing)
+        {
+            if (request.IsDryRun)
+                return [new(new() { VirtualHost = queue.VirtualHost, Name = missing })];
+            await DeadLetterQueueCreator.CreateAsync(session.QueueFrontend, queue, missing);
+        }
+
         var targets =
             request.Target is { } name ? [FindTarget(queue, name)]
             : deadLetters ? FindDeadLetterTargets(queue, route, letter)

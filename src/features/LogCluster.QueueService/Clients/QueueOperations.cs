@@ -7,6 +7,7 @@ using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -32,9 +33,26 @@ internal sealed class QueueOperations(ClientSession session)
         if (!request.Passive && Declarations.IsReserved(name))
             throw Declarations.Reserved(Kind, name);
         if (!request.Passive && name.Length == 0)
-            name = $"amq.gen-{Node.NewId()}";
+            name = $"{Declarations.GeneratedPrefix}{Node.NewId()}";
         var counts = await session.Waits.RetryAsync(() => TryDeclareAsync(name, request), "the leader of a queue");
         return (name, counts);
+    }
+
+    /// <summary>Creates a missing queue on its first use, with every check of a declaration; see <see cref="AutoCreatedQueues"/>.</summary>
+    public async Task AutoCreateAsync(string name)
+    {
+        if (session.Topology.FindQueue(session.VirtualHost, name) is { } known)
+        {
+            if (known.Options.OwnDeadLetterQueue is not null)
+                await AdoptDeadLettersAsync(known);
+            return;
+        }
+
+        if (!Node.Config.AmqpAutoCreateQueuesEnable || Declarations.IsReserved(name))
+            throw session.NotFound(Kind, name);
+        var request = QueueRequest.AutoCreating(name);
+        CheckArguments(name, request);
+        await DeclareAsync(request);
     }
 
     /// <summary>Dry-runs the declaration of a named queue, and throws any error that this node can predict.</summary>
@@ -117,7 +135,11 @@ internal sealed class QueueOperations(ClientSession session)
         var isQuorum =
             request is { Durable: true, Exclusive: false, AutoDelete: false, Name.Length: > 0 }
             && !arguments.NamesType
-            && Node.Config.AmqpQuorumVirtualHosts.Contains(session.VirtualHost, StringComparer.Ordinal)
+            && !arguments.IsAutoCreated
+            && (
+                new QueueArguments(known?.Arguments ?? default).IsAutoCreated
+                || Node.Config.AmqpQuorumVirtualHosts.Contains(session.VirtualHost, StringComparer.Ordinal)
+            )
             && (known is null || new QueueArguments(known.Arguments).IsQuorum);
         return request with { Arguments = isQuorum ? arguments.AsQuorum() : arguments.Table };
     }
@@ -127,13 +149,16 @@ internal sealed class QueueOperations(ClientSession session)
     /// </summary>
     private async Task AdoptDeadLettersAsync(AmqpQueue queue)
     {
-        if (queue.Options.DeadLetterExchange is not { } exchange || queue.Options.DeadLetterOwner != queue.Record.Owner)
+        if (queue.Options.DeadLetterExchange is null || queue.Options.DeadLetterOwner != queue.Record.Owner)
+            return;
+        if (queue.Options.OwnDeadLetterQueue is { } own && !session.Permissions.Allows(AclOperation.Create, session.ProtectionOf(own)))
             return;
         var change = new QueueRecord
         {
             Id = queue.Id,
             Arguments = queue.Record.Arguments,
-            Owner = session.Permissions.AsOwnerOf(queue.Protection, exchange),
+            Name = queue.Name,
+            Owner = OwnerOf(queue),
         };
         var replaces =
             RouteOwner.IsReplaced(queue.Record.Owner, change.Owner) && session.Permissions.Allows(AclOperation.Create, queue.OwnProtection);
@@ -144,9 +169,14 @@ internal sealed class QueueOperations(ClientSession session)
             new ForwardingRoute(queue, new(record, queue.Policy), session.Topology, Node).FindDenial() is null;
     }
 
+    private string OwnerOf(AmqpQueue queue) =>
+        queue.Options.OwnDeadLetterQueue is { } own
+            ? session.Permissions.AsOwnerOf(session.ProtectionOf(own), next: null)
+            : session.Permissions.AsOwnerOf(queue.Protection, queue.Options.DeadLetterExchange);
+
     private void RequireDeadLettering(AmqpQueue queue)
     {
-        if (queue.Options.DeadLetterExchange is not { } exchange)
+        if (queue.Options is not { DeadLetterExchange: { } exchange, OwnDeadLetterQueue: null })
             return;
         session.Permissions.RequireReading(queue);
         if (exchange.Length > 0)
@@ -177,6 +207,21 @@ internal sealed class QueueOperations(ClientSession session)
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(request.Arguments);
         arguments.Check(described, QueueBehavior.OfNewQueue(Node));
+        if (arguments.IsAutoCreated && !AutoCreatedQueues.IsValidName(name))
+            throw AmqpException.Precondition($"cannot create {described}: its name has a line break, or more than 251 bytes");
+        if (
+            arguments.IsAutoCreated
+            && (
+                IsTemporary(request)
+                || arguments.Topic is not null
+                || Declarations.IsReserved(name)
+                || !Node.Image.IsFinalizedAt(ReleaseLevel.V011)
+            )
+        )
+            throw AmqpException.Precondition(
+                $"invalid arg '{AutoCreatedQueues.Argument}' for {described}: "
+                    + "it requires a named, durable queue without x-topic, and a finalized upgrade"
+            );
         if (arguments.IsQuorum && (!request.Durable || request.Exclusive || request.AutoDelete || Declarations.IsReserved(name)))
             throw AmqpException.Precondition(
                 $"invalid property for {described}: a quorum queue is durable, named, not exclusive and not auto-delete"
@@ -241,7 +286,7 @@ internal sealed class QueueOperations(ClientSession session)
             MetadataOffset = image.NextOffset,
             Creator = $"{session.Connection.Caller}",
             HasPriority255 = arguments.PriorityMax == byte.MaxValue && (behavior.HasPriority255 || IsInMemory(request)),
-            FollowsRabbit43 = arguments.IsQuorum && behavior.FollowsRabbit43,
+            FollowsRabbit43 = arguments.IsQuorum && (behavior.FollowsRabbit43 || arguments.IsAutoCreated),
         };
         var queue = new AmqpQueue(record);
         if (record.OwnsTopic)
@@ -252,7 +297,7 @@ internal sealed class QueueOperations(ClientSession session)
             session.Permissions.Require(queue, AclOperation.Read, queue.GroupProtection with { Operation = AclOperation.Create });
         RequireDeadLettering(queue);
         AmqpPolicy.CheckCost(session.Topology.Policies, queue);
-        record.Owner = session.Permissions.AsOwnerOf(queue.Protection, queue.Options.DeadLetterExchange);
+        record.Owner = OwnerOf(queue);
         if (existing is not null)
             record.TopicId = FindExisting(queue, image).Id;
         return record;

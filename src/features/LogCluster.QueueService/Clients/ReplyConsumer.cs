@@ -147,7 +147,7 @@ internal sealed class ReplyConsumer : ILinkReceiver
     {
         if (_consumers.IsOutputFull || !_session.OutboundLimiter.TryAddToOutput(message.Bytes.Length))
             return false;
-        _consumers.Deliver(Tag, isRedelivered: false, message);
+        _consumers.Deliver(Tag, history: default, message);
         _consumers.Charge(1, message.Bytes.Length);
         return true;
     }

@@ -1,4 +1,5 @@
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -8,6 +9,9 @@ public sealed record QueueRequest(string Name, bool Durable, bool Exclusive, boo
 {
     /// <summary>Whether to check only that the name exists, ignoring the other properties.</summary>
     public bool Passive { get; init; }
+
+    internal static QueueRequest AutoCreating(string name) =>
+        new(name, Durable: true, Exclusive: false, AutoDelete: false, AutoCreatedQueues.ArgumentsOf(name));
 }
 
 /// <summary>A request to declare an exchange. An existing exchange must have the same properties.</summary>

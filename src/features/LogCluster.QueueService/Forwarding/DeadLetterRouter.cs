@@ -195,7 +195,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         var route = Route;
         foreach (var (offset, message) in store.Read([.. offsets.Skip(keptCount)]))
         {
-            var letter = message is { } found ? route.Compose(found, _letters[offset].Reason) : message;
+            var letter = message is { } found ? route.Compose(found, _letters[offset].Reason, _window.Annotations[offset]) : message;
             _letters[offset].SizeBytes = letter?.Bytes.Length ?? 0;
             try
             {
@@ -311,9 +311,20 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         var (acls, topologyVersion) = (Node.Image.Acls, services.Topology.Version);
         var (readBytes, writtenBytes, pauseMs) = (0L, 0L, 0L);
         var due = _unrouted.Take(LettersPerTurn).TakeWhile(offset => _letters[offset].NotBeforeMs <= monotonicMs);
+        if (
+            route.MissingQueue is not null
+            && due.Any(offset => route.Forwards(_letters[offset].Reason))
+            && services.RequestDeadLetterQueue(queue)
+        )
+        {
+            _routeAtMs = monotonicMs + RetryPauseMs;
+            return;
+        }
+
         foreach (var (offset, message) in Compose([.. due]))
         {
-            var (targets, denial, throttleMs) = message is null ? ([], null, 0L) : route.Find(message.Value);
+            var (targets, denial, throttleMs) =
+                message is null || !route.Forwards(_letters[offset].Reason) ? ([], null, 0L) : route.Find(message.Value);
             pauseMs = throttleMs;
             _unrouted.Dequeue();
             if (denial is null)
@@ -456,4 +467,10 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 }
 
 /// <summary>The node services used to forward dead letters and due messages.</summary>
-internal sealed record ForwardServices(AmqpContext Node, TopologyCache Topology, WriterTable Writers);
+/// <param name="RequestDeadLetterQueue">Starts creating a queue's own dead-letter queue. Returns false once that has failed.</param>
+internal sealed record ForwardServices(
+    AmqpContext Node,
+    TopologyCache Topology,
+    WriterTable Writers,
+    Func<AmqpQueue, bool> RequestDeadLetterQueue
+);

@@ -2,8 +2,8 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
+using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;
-using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Stores;
 using LogCluster.QueueService.Topologies;
@@ -16,7 +16,7 @@ namespace LogCluster.QueueService.Leaders;
 internal sealed class LeaderTable(
     TopologyCache topology,
     QueueProvisioner provisioner,
-    WriterTable writers,
+    ForwardServices forwarding,
     NodeLinks links,
     AmqpContext node
 )
@@ -121,7 +121,7 @@ internal sealed class LeaderTable(
                 return null;
             }
 
-            var leader = new QueueLeader(queue, partition, store, links, new(node, topology, writers));
+            var leader = new QueueLeader(queue, partition, store, links, forwarding);
             _byQueue[id] = leaders ??= [];
             leaders.Add(partition, leader);
             node.Spawn(() => RunAsync(queue, partition, store, leader));

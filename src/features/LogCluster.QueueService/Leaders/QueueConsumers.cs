@@ -3,6 +3,7 @@ using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Stores;
 using LogCluster.QueueService.Topologies;
@@ -88,6 +89,12 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             _graceEndsMs.Remove(channel);
         if (update.Settled.Count > 0)
         {
+            foreach (var settled in update.Settled)
+            {
+                if (!settled.Annotations.IsEmpty && channel.IsNew(settled) && store.IsSame(settled.Offset, settled.LeaderEpoch))
+                    Annotate(settled);
+            }
+
             var verdicts = update.Settled.Where(one => channel.IsNew(one) && store.IsSame(one.Offset, one.LeaderEpoch));
             Settle(channel, verdicts.Select(one => (one.Offset, (Settlement)one.Outcome)));
             Unstored.Add(channel);
@@ -168,7 +175,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     {
         if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
             return GetOutcome.Answered;
-        var outcome = store.Drive(window => ChooseOne(window, channel));
+        var outcome = store.Drive(window => request.Drains ? CheckDrained(window, channel) : ChooseOne(window, channel));
         if (outcome != GetOutcome.Answered)
             return outcome;
         var hasChosen = _unread.Count > 0;
@@ -453,6 +460,32 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return GetOutcome.Answered;
     }
 
+    /// <summary>Checks that no message is left for which a consumer of the channel has credit.</summary>
+    private GetOutcome CheckDrained(DeliveryWindow window, AttachedChannel channel)
+    {
+        if (
+            !MayDeliver(window)
+            || !channel.Consumers.Values.Any(consumer => _turns.IsActive(consumer) && consumer.Sent.Count < consumer.Limit.Count)
+        )
+            return GetOutcome.Answered;
+        var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
+        return window.NextAvailable() is not null ? GetOutcome.WaitsForDelivery
+            : hasMore ? GetOutcome.MustReadOn
+            : GetOutcome.Answered;
+    }
+
+    /// <summary>Stores a consumer's annotations, unless they would take more than a quarter of the free queue memory.</summary>
+    private void Annotate(QueueUpdate.SettledMessage settled) =>
+        store.Drive(window =>
+        {
+            var fits = 4 * window.Annotations.SizeBytes < node.Budgets.Queues.ShareOf(window.Settings.Payer).FreeBytes;
+            if (fits)
+                window.Annotations[settled.Offset] = ConsumerAnnotations.Merge(window.Annotations[settled.Offset], settled.Annotations);
+            else
+                node.Metrics?.DroppedAnnotations.Add(1);
+            return fits;
+        });
+
     private void FollowDownload()
     {
         if (_rereadsAfterDownload && !store.IsLoading)
@@ -464,7 +497,13 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private void Deliver(DeliveryWindow window, OpenRecord record, AttachedChannel channel, QueueConsumer? consumer)
     {
         var shownCount = window.Settings.CountsRequeues ? record.DeliveryCount : 0;
-        _unread.Add(new(record, channel, consumer, window.Consumers.IsRedelivery(record), shownCount));
+        _unread.Add(
+            new(record, channel, consumer, window.Consumers.IsRedelivery(record), shownCount)
+            {
+                FailureCount = window.Consumers.FailureCountOf(record),
+                Annotations = window.Annotations[record.Offset],
+            }
+        );
         window.Consumers.Deliver(record, channel);
     }
 
@@ -482,7 +521,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         for (var i = 0; i < _unread.Count; i++)
         {
             var (record, channel, consumer, _, shownCount) = _unread[i];
-            var message = i < messages.Count && messages[i] is { } found ? WithCount(found, shownCount) : (AmqpMessage?)null;
+            var message =
+                i < messages.Count && messages[i] is { } found ? Annotated(found, shownCount, _unread[i].Annotations) : (AmqpMessage?)null;
             if (message is null)
                 Settle(channel, [(record.Offset, i < messages.Count ? Settlement.Missing : Settlement.Unseen)]);
             else
@@ -506,6 +546,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 Consumer = delivery.Consumer?.Id ?? 0,
                 Offset = delivery.Record.Offset,
                 IsRedelivered = delivery.IsRedelivered,
+                FailureCount = delivery.FailureCount,
                 Content = message.Bytes,
             }
         );
@@ -528,14 +569,15 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         return report;
     }
 
-    /// <summary>Adds the delivery count header. The result replaces the message and its lease.</summary>
-    private AmqpMessage WithCount(AmqpMessage message, int count)
-    {
-        if (count <= 0 || message.Properties.WithAnnotations([Field.Of("x-delivery-count", count)]) is not { AreDeliverable: true } counted)
-            return message;
-        var copy = message.WithoutBody().With(counted).WithBody(message.Body.Span, node.Budgets.Bodies);
-        message.Release();
-        return copy;
+    /// <summary>Adds the delivery count and consumer annotations. The result replaces the message and its lease.</summary>
+private AmqpMessage Annotated(AmqpMessage message, int count, ReadOnlyMemory<byte> annotations) {
+if (count <= 0 && annotations.IsEmpty) return message;
+        var properties = message.Properties.Annotate(annotations);
+        if (count > 0 && properties.WithAnnotations([Field.Of("x-delivery-count", count)]) is { AreDeliverable: true } counted)
+            properties = counted;
+        var copy = message.WithoutBody().With(properties).WithBody(message.Body.Span, node.Budgets.Bodies);
+message.Release();
+return copy;
     }
 
     /// <param name="Consumer">Null for basic.get.</param>
@@ -546,7 +588,13 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         QueueConsumer? Consumer,
         bool IsRedelivered,
         int ShownCount
-    );
+    )
+    {
+        public int FailureCount { get; init; }
+
+        /// <summary>The encoded annotations that consumers have added.</summary>
+        public ReadOnlyMemory<byte> Annotations { get; init; }
+    }
 }
 
 /// <summary>The result of an attempt to respond to basic.get.</summary>
@@ -562,4 +610,7 @@ internal enum GetOutcome
 
     /// <summary>The next message is being downloaded. The store wakes the leader when it arrives.</summary>
     WaitsForDownload,
+
+    /// <summary>A drain waits until the available messages are delivered. New credit or the store wakes the leader.</summary>
+    WaitsForDelivery,
 }

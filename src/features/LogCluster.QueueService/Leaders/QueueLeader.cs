@@ -74,7 +74,7 @@ internal sealed class QueueLeader
     public QueueLeader(AmqpQueue queue, int partition, IQueueStore store, NodeLinks links, ForwardServices services)
     {
         (_queue, _partition, _store, _links) = (queue, partition, store, links);
-        (_node, _topology, _) = services;
+        (_node, _topology) = (services.Node, services.Topology);
         _router = new(queue, partition, store, services, Wake);
         _consumers = new(queue, store, _node);
         _alarm = new(_node.Time, Wake);

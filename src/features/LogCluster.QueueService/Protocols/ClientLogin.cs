@@ -25,6 +25,7 @@ public sealed class ClientLogin
     private readonly AmqpContext _node;
     private readonly Func<Task<QueueFrontend?>> _openFrontend;
     private readonly ITimer _deadline;
+    private Task<LoginOutcome>? _refresh;
 
     internal ClientLogin(Connection connection, AmqpContext node, Func<Task<QueueFrontend?>> openFrontend)
     {
@@ -91,7 +92,9 @@ public sealed class ClientLogin
     /// <summary>Authenticates the same user with a new token. Its <see cref="AmqpException"/> must close the connection.</summary>
     public async Task RefreshAsync(ReadOnlyMemory<byte> secret)
     {
-        var outcome = await Connection.LogInAsync(User, Encoding.UTF8.GetString(secret.Span));
+        if (_refresh is { IsCompleted: false })
+            throw new AmqpException(ReplyCode.NotAllowed, "another token refresh is still running");
+        var outcome = await (_refresh = Connection.LogInAsync(User, Encoding.UTF8.GetString(secret.Span)));
         if (outcome == LoginOutcome.Withheld)
             throw new AmqpException(ReplyCode.ConnectionForced, AuthenticationThrottle.RetryAdvice);
         if (outcome == LoginOutcome.Refused)

@@ -3,6 +3,7 @@ using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
@@ -20,17 +21,20 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     /// <summary>The user whose quota is charged for the forwarded copies.</summary>
     public Sender? Payer => queue.IsDelayQueue ? SenderOf(queue.Record.Creator) : Owner;
 
+    /// <summary>The name of the queue's own dead-letter queue while that does not exist; otherwise null.</summary>
+    public string? MissingQueue =>
+        options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
+
     private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : options.DeadLetterExchange;
 
-    /// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
-    public AmqpMessage Compose(AmqpMessage message, DeathReason reason) =>
-        ComposeHead(message, reason).WithBody(message.Body.Span, node.Budgets.Bodies);
-
-    /// <summary>Builds that message without its body.</summary>
-    private AmqpMessage ComposeHead(AmqpMessage message, DeathReason reason) =>
-        reason == DeathReason.Due
-            ? DelayedExchanges.AsDue(message.WithoutBody())
-            : DeadLetters.Compose(message.WithoutBody(), reason, queue.Name, options, node.Runtime.WallClockMs);
+/// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
+/// <param name="annotations">The encoded annotations that consumers have added.</param>
+public AmqpMessage Compose(AmqpMessage message, DeathReason reason, ReadOnlyMemory<byte> annotations = default)
+{
+var head = annotations.IsEmpty ? message.WithoutBody() : message.WithoutBody().With(message.Properties.Annotate(annotations));
+head = reason == DeathReason.Due ? DelayedExchanges.AsDue(head) : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
+return head.WithBody(message.Body.Span, node.Budgets.Bodies);
+}
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
     /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>
@@ -43,6 +47,10 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         return (targets, denial, node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
     }
 
+    /// <summary>Returns whether messages that die for this reason are forwarded. An own dead-letter queue is for poison messages.</summary>
+    public bool Forwards(DeathReason reason) =>
+        options.OwnDeadLetterQueue is null || reason is DeathReason.Rejected or DeathReason.DeliveryLimit;
+
     /// <summary>Returns the missing permission that blocks all messages, or null.</summary>
     public string? FindDenial() => FindDenial(EntriesOf(options.DeadLetterKey is { } key ? [key] : []));
 
@@ -51,6 +59,9 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(keys));
         if (FindDenial(entries) is { } denial)
             return (targets, denial);
+        if (entries is [] && options.OwnDeadLetterQueue is { } own)
+            return (targets, $"the queue '{own}' is missing, and a permission or limit prevents its automatic creation");
+
         // A history that fills a whole frame has gone on for long enough.
         if (!message.Properties.AreDeliverable)
             return (targets, null);
@@ -60,7 +71,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         if (closed is not null && targets is [])
             return (targets, $"the maker of their way to {closed} may no longer use it");
         targets.AddRange(entries.OfType<AmqpQueue>());
-        var circle = DeadLetters.QueuesOfCircle(message);
+        var circle = options.OwnDeadLetterQueue is null ? DeadLetters.QueuesOfCircle(message) : [];
         targets.RemoveAll(target => circle.Contains(target.Name));
         return (targets, null);
     }

@@ -15,6 +15,16 @@ public sealed class AmqpMetrics(Meter meter)
             "AMQP connections whose publishes wait for memory, a disk or replicas."
         );
 
+    public UpDownCounter<long> Links { get; } =
+        meter.CreateUpDownCounter<long>("logcluster.amqp.links", null, "Open AMQP 1.0 links that publish or consume.");
+
+    public Counter<long> DroppedAnnotations { get; } =
+        meter.CreateCounter<long>(
+            "logcluster.amqp.dropped.annotations",
+            null,
+            "AMQP 1.0 outcomes whose annotations were dropped for lack of memory."
+        );
+
     public Counter<long> Published { get; } =
         meter.CreateCounter<long>("logcluster.amqp.published", null, "Messages that AMQP clients published.");
 

@@ -41,6 +41,8 @@ internal readonly record struct QueueArguments(FieldTable Table)
     /// <summary>The existing topic that the queue reads; null if it gets its own.</summary>
     public string? Topic => Table.Find(TopicKey)?.Text;
 
+    public bool IsAutoCreated => Table.Find(AutoCreatedQueues.Argument)?.Flag == true;
+
     public bool NamesType => Table.Find(TypeKey) is not null;
 
     /// <summary>Converts the numbers that RabbitMQ also accepts as strings, which is how Spring's <c>@Argument</c> sends them.</summary>

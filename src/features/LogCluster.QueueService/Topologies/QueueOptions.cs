@@ -46,6 +46,13 @@ internal sealed class QueueOptions
         DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
         DeadLetterKeyOwner =
             Argument(ExchangeKey) is not null && Argument(RoutingKey) is null && DeadLetterKey is not null ? policy!.Record.Owner : "";
+        if (arguments.IsAutoCreated && DeadLetterExchange is null)
+        {
+            OwnDeadLetterQueue = DeadLetterKey = AutoCreatedQueues.DeadLetterQueueOf(queue.Name);
+            KeepsRejected = OwnDeadLetterQueue is null;
+            (DeadLetterExchange, DeadLetterOwner) = (KeepsRejected ? null : "", queue.Owner);
+        }
+
         var behavior = QueueBehavior.Of(queue);
         Declaration =
             queue.DelayedExchange.Length > 0
@@ -60,14 +67,18 @@ internal sealed class QueueOptions
                     RetryDelay =
                         behavior.FollowsRabbit43 && First(RetryTypeKey)?.Text is { } type && First(RetryMinKey)?.Integer is { } minMs
                             ? new(minMs, First(RetryMaxKey)?.Integer ?? minMs, type is "all" or "failed", type is "all" or "returned")
-                            : null,
+                        : KeepsRejected ? AutoCreatedQueues.DeadLetterRetry
+                        : null,
                     TtlMs = Limit(TtlKey),
                     // RabbitMQ limits the returns, and the first delivery is none.
                     DeliveryLimit =
                         arguments.IsQuorum && First(DeliveryLimitKey) is not null
                             ? (int)Math.Min(Limit(DeliveryLimitKey) ?? int.MaxValue, int.MaxValue - 1) + 1
                             : null,
-                    DefaultDeliveryLimit = arguments.IsQuorum ? DefaultDeliveryLimit + 1 : null,
+                    DefaultDeliveryLimit =
+                        !arguments.IsQuorum ? null
+                        : arguments.IsAutoCreated ? AutoCreatedQueues.DeliveryLimit
+                        : DefaultDeliveryLimit + 1,
                     Length =
                         Overflow == Overflow.None
                             ? null
@@ -124,6 +135,12 @@ internal sealed class QueueOptions
 
     /// <summary>The caller whose policy adds the routing key to the exchange of an argument; otherwise empty.</summary>
     public string DeadLetterKeyOwner { get; }
+
+    /// <summary>The queue that is created on demand for the poison messages of an auto-created queue; otherwise null.</summary>
+    public string? OwnDeadLetterQueue { get; }
+
+    /// <summary>Whether this is such a dead-letter queue, which requeues what its consumers reject.</summary>
+    public bool KeepsRejected { get; }
 
     public static bool IsRetryKey(string key) => key is RetryTypeKey or RetryMinKey or RetryMaxKey;
 

@@ -46,6 +46,9 @@ public sealed record NodeBudgets(
     /// <summary>For the messages of AMQP clients until their queues have them. When it is used up, publishers are blocked.</summary>
     public required MemoryBudget AmqpPublishes { get; init; }
 
+    /// <summary>For AMQP 1.0 transfers until they are published. When it is exhausted, connections that send stop being read.</summary>
+    public required MemoryBudget AmqpTransfers { get; init; }
+
     /// <summary>For the batches in which those messages travel to durable queues. When it is used up, the queues take turns.</summary>
     public required MemoryBudget AmqpBatches { get; init; }
 
@@ -100,6 +103,7 @@ public sealed record NodeBudgets(
             Queues,
             Exchanges,
             AmqpPublishes,
+            AmqpTransfers,
             AmqpBatches,
             AmqpBatches.Spare!,
             AmqpDeliveries,
@@ -138,6 +142,7 @@ public sealed record NodeBudgets(
                 Spare = new("small responses to the gateway", responseBytes / 16),
             },
             AmqpPublishes = OfMessages("AMQP publishes", Math.Min(ResponseBytesMax, memoryBytes / 16)),
+            AmqpTransfers = OfMessages("AMQP 1.0 transfers", Math.Min(ResponseBytesMax, memoryBytes / 16)),
             AmqpBatches = new("AMQP batches", memoryBytes / 16) { Spare = new("small AMQP batches", memoryBytes / 64) },
             AmqpDeliveries = OfMessages("AMQP deliveries", responseBytes / 2),
             AmqpTemporary = new("AMQP temporary queues", memoryBytes / 8),

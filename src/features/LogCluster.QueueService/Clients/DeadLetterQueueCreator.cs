@@ -1,0 +1,71 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.Node.Logging;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>
+/// Creates the dead-letter queue of an auto-created queue when its first poison message needs it. It acts as the queue's owner, and retries
+/// for as long as a permission or a limit prevents that. Thread-safe.
+/// </summary>
+internal sealed class DeadLetterQueueCreator(QueueFrontend frontend)
+{
+    private const int RetryPauseMs = 10_000;
+
+    /// <summary>The queues for which a creation is running, each with the reason why its last attempt failed.</summary>
+    private readonly ConcurrentDictionary<Uuid, string?> _running = new();
+
+    /// <summary>Makes one attempt. Throws <see cref="AmqpException"/>.</summary>
+    public static Task CreateAsync(QueueFrontend frontend, AmqpQueue source, string name) =>
+        DirectSession.UseAsync(
+            frontend,
+            RouteOwner.CallerOf(source.Record.Owner) ?? AmqpAccess.Installer,
+            source.VirtualHost,
+            user: "",
+            session => session.DeclareAsync(QueueRequest.AutoCreating(name)),
+            hasEveryPermission: source.Record.Owner.Length == 0 || RouteOwner.IsVirtualHost(source.Record.Owner)
+        );
+
+    /// <summary>Starts a creation unless one is running. Returns false if an attempt has failed.</summary>
+    public bool Request(AmqpQueue source)
+    {
+        if (_running.TryAdd(source.Id, null))
+            frontend.Node.Spawn(() => RunAsync(source.Id));
+        return _running.GetValueOrDefault(source.Id) is null;
+    }
+
+    private async Task RunAsync(Uuid id)
+    {
+        try
+        {
+            while (!frontend.Node.IsStopped && !await TryCreateAsync(id))
+                await frontend.Node.PauseAsync(RetryPauseMs);
+        }
+        finally
+        {
+            _running.TryRemove(id, out _);
+        }
+    }
+
+    private async Task<bool> TryCreateAsync(Uuid id)
+    {
+        if (frontend.Topology.FindQueue(id) is not { Options.OwnDeadLetterQueue: { } name } source)
+            return true;
+        try
+        {
+            if (frontend.Topology.FindQueue(source.VirtualHost, name) is null)
+                await CreateAsync(frontend, source, name);
+            return true;
+        }
+        catch (AmqpException e)
+        {
+            if (_running[id] != e.Message)
+                frontend.Node.Runtime.Logging.Of(LogArea.Groups).LogAmqpForwardingWaits(source.Record.Resource, e.Message);
+            _running[id] = e.Message;
+            return false;
+        }
+    }
+}

@@ -1,0 +1,154 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Protocols;
+
+/// <summary>Consumes for one link, under credit instead of a prefetch limit. It survives the failover of a queue leader.</summary>
+public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
+{
+    /// <summary>The estimated memory of an unsettled delivery, here and in the protocol.</summary>
+    private const int UnsettledBytes = 256;
+
+    private readonly IConsumerOwner _owner;
+    private readonly ChannelConsumers _consumers;
+    private readonly MemoryCharge _memory;
+    private ReplyConsumer? _replies;
+    private (string Exchange, string Key)? _topic;
+
+    public LinkConsumer(QueueConnection connection, IConsumerOwner owner)
+        : base(connection, owner)
+    {
+        (_owner, _memory) = (owner, new(Session.ShareOf(Session.Node.Budgets.AmqpObjects)));
+        _consumers = new(this, Session) { Credit = 0 };
+    }
+
+    /// <summary>The number of further messages that the client accepts.</summary>
+    public uint Credit
+    {
+        get => _consumers.Credit!.Value;
+        set => _consumers.Credit = value;
+    }
+
+    public int UnsettledCount => _consumers.Unsettled.PushedCount;
+
+    /// <summary>Whether the consumer must be flushed in every turn.</summary>
+    public bool HasWork => _consumers.HasWork || _replies is { HasWork: true };
+
+    public IEnumerable<SurveyResult.ConsumerFacts> Facts => _consumers.All.Select(consumer => consumer.Facts);
+
+    bool IConsumerChannel.IsOutputFull => Credit == 0 || !_owner.IsOpen || _owner.IsCongested;
+
+    /// <summary>Unsettled deliveries may use an eighth of the memory that they leave free, so that new links still find room.</summary>
+    bool IConsumerChannel.IsBusy => !_owner.IsOpen || _owner.IsCongested || 8 * _memory.Bytes > _memory.Budget.FreeBytes;
+
+    /// <summary>Starts consuming from a queue, or from a temporary subscription to a topic.</summary>
+    /// <param name="name">Identifies the consumer to operators.</param>
+    /// <param name="isPreSettled">Whether messages count as acknowledged when they are delivered.</param>
+    /// <param name="priority">The consumer priority, or null.</param>
+    public async Task OpenAsync(LinkAddress source, string name, bool isPreSettled, long? priority)
+    {
+        await Session.WaitForTurnAsync();
+        var (exchange, queue) = RouteOf(source);
+        if (exchange.Length > 0)
+        {
+            _topic = (exchange, queue);
+            queue = await CreateTemporaryAsync(isTopic: false);
+            await new ExchangeOperations(Session).BindAsync(new(exchange, queue, IsToQueue: true, _topic.Value.Key, default));
+        }
+        else if (source.Kind == AddressKind.AutoCreatedQueue)
+        {
+            _ = Session.FindQueue(queue, AclOperation.Read);
+            await new QueueOperations(Session).AutoCreateAsync(queue);
+        }
+
+        var arguments = priority is { } number ? FieldTable.Of(Field.Of(ChannelConsumer.PriorityArgument, number)) : default;
+        await _consumers.ConsumeAsync(queue, new(Excerpt.Of(name), isPreSettled, Exclusive: false, arguments));
+    }
+
+    /// <summary>Starts receiving direct replies, which are pre-settled. Returns the queue name that responders publish to.</summary>
+    public string OpenReplies() => (_replies = new(tag: "", _consumers, Session)).Address;
+
+    /// <inheritdoc cref="ChannelConsumers.DrainAsync"/>
+    public Task DrainAsync()
+    {
+        FlushReplies();
+        return _consumers.DrainAsync();
+    }
+
+    /// <summary>Settles a delivery.</summary>
+    /// <param name="annotations">A validated map to merge into the annotations of its redeliveries and dead letters, or null.</param>
+    public void Settle(ulong tag, Settlement outcome, TypedValue annotations)
+    {
+        Touch();
+        var encoded = ConsumerAnnotations.Encode(annotations);
+        if (encoded.Length > ConsumerAnnotations.BytesMax)
+            _owner.Fail(
+                new(ReplyCode.ResourceError, $"the annotations of an outcome may have at most {ConsumerAnnotations.BytesMax} bytes")
+            );
+        else
+            _consumers.Settle(_consumers.Unsettled.Select(tag, multiple: false)[0], outcome, encoded);
+    }
+
+    /// <inheritdoc cref="ChannelConsumers.Flush"/>
+    public void Flush()
+    {
+        _memory.Set((long)UnsettledCount * UnsettledBytes);
+        Guard(_consumers.Flush);
+        FlushReplies();
+        Session.Alarm.WakeBy(_consumers.DueMs);
+    }
+
+    void IConsumerChannel.Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message) =>
+        _owner.Deliver(tag, history, message);
+
+    void IConsumerChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
+        throw new InvalidOperationException("A link gets no single messages.");
+
+    void IConsumerChannel.Cancel(string consumerTag) => _owner.OnCancelled();
+
+    private protected override void Authorize()
+    {
+        Session.RequireVirtualHost();
+        foreach (var consumer in _consumers.All)
+            Session.Permissions.RequireReading(consumer.Queue);
+        if (_topic is var (name, key) && Session.FindExchange(name, AclOperation.Read) is { } exchange)
+            Session.Permissions.RequireKey(PermissionKind.Read, exchange, key);
+    }
+
+    private protected override Task FinishAsync(bool isOrderly)
+    {
+        _replies?.End();
+        _memory.Set(0);
+        return _consumers.CloseAsync(isOrderly ? Settlement.Returned : Settlement.Requeued);
+    }
+
+    private void FlushReplies()
+    {
+        if (_replies is { HasWork: true })
+            Guard(_replies.Flush);
+    }
+}
+
+/// <summary>The protocol's side of a <see cref="LinkConsumer"/>.</summary>
+public interface IConsumerOwner : ILinkOwner
+{
+    /// <summary>Whether the client knows that the link is open.</summary>
+    bool IsOpen { get; }
+
+    /// <summary>Whether further deliveries would only accumulate in memory.</summary>
+    bool IsCongested { get; }
+
+    /// <summary>Sends a message, which is borrowed until the call returns. If the link fails instead, the message is requeued.</summary>
+    void Deliver(ulong tag, DeliveryHistory history, AmqpMessage message);
+
+    /// <summary>Reports that the queue was deleted, or has an exclusive consumer after a failover.</summary>
+    void OnCancelled();
+}

@@ -1,0 +1,126 @@
+using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Protocols;
+
+/// <summary>
+/// One end of a link: a credit-based stream of messages to or from an address. It owns the temporary queues that were created for the
+/// link. Used on the connection's strand; a rejected operation throws <see cref="AmqpException"/>.
+/// </summary>
+public abstract class LinkEndpoint
+{
+    private readonly ILinkOwner _owner;
+    private readonly List<AmqpQueue> _temporary = [];
+
+    private protected LinkEndpoint(QueueConnection connection, ILinkOwner owner)
+    {
+        (Session, _owner) = (connection.Session, owner);
+        Session.Node.Metrics?.Links.Add(1);
+    }
+
+    /// <inheritdoc cref="ILinkOwner.IsClosing"/>
+    public bool HasFailed => _owner.IsClosing;
+
+    private protected ClientSession Session { get; }
+
+    /// <summary>Creates a temporary queue or topic that is deleted with the link, and returns its name.</summary>
+    public async Task<string> CreateTemporaryAsync(bool isTopic)
+    {
+        await Session.WaitForTurnAsync();
+        var (name, _) = await new QueueOperations(Session).DeclareAsync(
+            new("", Durable: false, Exclusive: true, AutoDelete: false, default)
+        );
+        _temporary.Add(Session.Topology.FindQueue(Session.VirtualHost, name) ?? throw Session.NotFound("queue", name));
+        if (isTopic)
+            await new ExchangeOperations(Session).CreateTemporaryTopicAsync(name);
+        return name;
+    }
+
+    /// <summary>Fails the link if its user has lost a permission that it requires.</summary>
+    public void Reauthorize() => Guard(Authorize);
+
+    /// <summary>Completes when the link's work is stored and its temporary queues are deleted. Call it exactly once.</summary>
+    /// <param name="isOrderly">Whether the client closed the link without an error, so that unsettled deliveries have not failed.</param>
+    public async Task CloseAsync(bool isOrderly)
+    {
+        Session.Node.Metrics?.Links.Add(-1);
+        await FinishAsync(isOrderly);
+        foreach (var queue in _temporary)
+        {
+            await Session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
+            Session.ExclusiveQueues.Remove(queue.Name);
+        }
+    }
+
+    /// <inheritdoc cref="ILinkOwner.Touch"/>
+    public void Touch() => _owner.Touch();
+
+    /// <summary>Runs an action on the strand. Its <see cref="AmqpException"/> fails the link. Thread-safe.</summary>
+    public void Post(Action action) =>
+        Session.Strand.Post(() =>
+        {
+            Touch();
+            Guard(action);
+        });
+
+    private protected abstract void Authorize();
+
+    private protected abstract Task FinishAsync(bool isOrderly);
+
+    /// <summary>Returns the exchange and routing key of an address. A queue is a key of the default exchange.</summary>
+    private protected (string Exchange, string Key) RouteOf(LinkAddress address) =>
+        address.Kind switch
+        {
+            AddressKind.Exchange => (address.Name, address.Key),
+            AddressKind.Topic => Declarations.IsGenerated(address.Name) ? (address.Name, "") : ("amq.topic", address.Name),
+            AddressKind.AutoCreatedQueue
+                when Declarations.IsGenerated(address.Name)
+                    && Session.Topology.FindExchange(Session.VirtualHost, address.Name) is not null => (address.Name, ""),
+            _ => ("", address.Name),
+        };
+
+    private protected void Guard(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (AmqpException e)
+        {
+            _owner.Fail(e);
+        }
+    }
+}
+
+/// <summary>The protocol's side of a <see cref="LinkEndpoint"/>.</summary>
+public interface ILinkOwner
+{
+    /// <summary>Whether the link is closing, and so must get no more deliveries.</summary>
+    bool IsClosing { get; }
+
+    /// <summary>Schedules a flush of the endpoint at the end of this turn.</summary>
+    void Touch();
+
+    /// <summary>Closes the link with an error, in a later turn.</summary>
+    void Fail(AmqpException reason);
+}
+
+/// <summary>The node that a link or a message addresses. Names and keys have at most 255 bytes.</summary>
+/// <param name="Key">The routing key, for an exchange.</param>
+public readonly record struct LinkAddress(AddressKind Kind, string Name, string Key = "");
+
+/// <summary>The kinds of <see cref="LinkAddress"/>.</summary>
+public enum AddressKind
+{
+    /// <summary>A queue that must exist.</summary>
+    Queue,
+
+    /// <summary>A queue that is created on first use.</summary>
+    AutoCreatedQueue,
+    Exchange,
+
+    /// <summary>A routing key of amq.topic, or a temporary topic. It accepts messages even without subscribers.</summary>
+    Topic,
+}

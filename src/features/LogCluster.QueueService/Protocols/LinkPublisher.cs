@@ -1,0 +1,170 @@
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Protocols;
+
+/// <summary>
+/// Publishes the messages of one link. Unlike a channel it never blocks its connection: it waits for memory on its own, and its
+/// <see cref="Window"/> tells the protocol how much credit to grant.
+/// </summary>
+public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
+{
+    private const int WindowMax = 2_048;
+
+    private readonly IPublisherOwner _owner;
+    private readonly ChannelPublisher _publisher;
+    private readonly Queue<int> _pendingSizes = new();
+    private LinkAddress? _target;
+    private ((string Exchange, string Key) Names, byte[] Encoded) _route;
+    private long _pendingBytes;
+    private int _reservedBytes;
+    private bool _isReturned;
+
+    /// <summary>A decaying maximum of the message sizes. It starts high, so that a new link gets little credit.</summary>
+    private int _expectedBytes = 128 << 10;
+
+    public LinkPublisher(QueueConnection connection, IPublisherOwner owner)
+        : base(connection, owner) => (_owner, _publisher) = (owner, new(this, Session) { Confirms = true });
+
+    /// <summary>The number of messages of the recent size that fit the link's part of the publish memory.</summary>
+    public int Window => (int)Math.Clamp(Session.InboundLimiter.PendingBytesMax(_expectedBytes) / _expectedBytes, 1, WindowMax);
+
+    /// <inheritdoc cref="ChannelPublisher.WaitingSinceMs"/>
+    public long WaitingSinceMs => _publisher.WaitingSinceMs;
+
+    private MemoryBudget Budget => Session.InboundLimiter.Budget;
+
+    private bool HasRoom => _pendingBytes <= Session.InboundLimiter.PendingBytesMax(_expectedBytes) && !Session.Connection.Mute.IsOn;
+
+    /// <summary>Checks that the link's fixed target exists and may be written, and creates it if its kind allows.</summary>
+    public async Task OpenAsync(LinkAddress target)
+    {
+        _target = target;
+        await Session.WaitForTurnAsync();
+        await CreateIfMissingAsync(target);
+        var (exchange, key) = RouteOf(target);
+        if (!Exists(target))
+            throw exchange.Length > 0 ? Session.NotFound("exchange", exchange) : Session.NotFound("queue", key);
+    }
+
+    /// <summary>Waits until the quota, the memory budget and the topology allow the next <see cref="Publish"/>.</summary>
+    public async ValueTask ReserveAsync(LinkAddress address, int sizeBytes)
+    {
+        var bytes = AmqpMessage.MemoryBytesOf(sizeBytes);
+        _expectedBytes = Math.Max(bytes, _expectedBytes - (_expectedBytes / 8));
+        if (!HasRoom)
+            await Session.Waits.UntilClientMayAsync(() => HasRoom);
+        if (_target is null)
+            await CreateIfMissingAsync(address);
+        try
+        {
+            await Budget.AcquireAsync(bytes, cancellation: Session.Connection.Closing);
+        }
+        catch (OperationCanceledException)
+        {
+            throw new AmqpException(ReplyCode.InternalError, "the connection was closed while a message waited for memory");
+        }
+
+        _reservedBytes += bytes;
+        await Session.WaitForTopologyAsync();
+    }
+
+    /// <summary>Publishes a copy of a message, which is confirmed later. Returns false if it is unroutable.</summary>
+    public bool Publish(LinkAddress address, MessageProperties properties, ReadOnlySpan<byte> body)
+    {
+        var names = RouteOf(address);
+        if (names != _route.Names)
+            _route = (names, AmqpMessage.RouteOf(names.Exchange, names.Key));
+        var bytes = AmqpMessage.Allocate(_route.Encoded, properties.Bytes.Span, body.Length, Session.Node.Budgets.Bodies);
+body.CopyTo(bytes.Span[^body.Length..]);
+var message = new AmqpMessage(bytes);
+        var isMandatory = address.Kind == AddressKind.Exchange || names.Exchange.Length == 0;
+        Budget.Charge(message.MemoryBytes);
+        ReleaseReservation();
+        _isReturned = false;
+        try
+        {
+            _publisher.Publish(new(names.Exchange, names.Key, isMandatory, message, (ulong)body.Length), replyAddress: null);
+        }
+        catch (AmqpException)
+        {
+            Session.InboundLimiter.Drop(message);
+            throw;
+        }
+
+        _pendingSizes.Enqueue(message.MemoryBytes);
+        _pendingBytes += message.MemoryBytes;
+        return !_isReturned;
+    }
+
+    /// <inheritdoc cref="ChannelPublisher.Flush"/>
+    public void Flush() => _publisher.Flush();
+
+    void IPublisherChannel.Return(AmqpMessage message) => _isReturned = true;
+
+    void IPublisherChannel.Confirm(ulong lastNumber, int count, bool isTaken)
+    {
+        const string Refusal =
+            "a queue did not accept the message: it is full, its topic rejects the record, or its binding lacks a permission";
+        for (var i = 0; i < count; i++)
+            _pendingBytes -= _pendingSizes.Dequeue();
+        _owner.OnConfirmed(count, isTaken ? null : new(ReplyCode.ResourceError, Refusal));
+    }
+
+    private protected override void Authorize()
+    {
+        if (_target is { } target)
+            _ = Exists(target);
+    }
+
+    private protected override async Task FinishAsync(bool isOrderly)
+    {
+        ReleaseReservation();
+        try
+        {
+            await _publisher.DrainAsync();
+        }
+        finally
+        {
+            _publisher.Close();
+        }
+    }
+
+    /// <summary>Authorizes publishing to an address, and returns whether it exists.</summary>
+    private bool Exists(LinkAddress address)
+    {
+        var (name, key) = RouteOf(address);
+        if (name.Length == 0)
+            return ReplyConsumer.TryParse(key) is not null || Session.FindDirectTarget(key) is not null;
+        if (Session.FindPublishTarget(name) is not { } exchange)
+            return false;
+        Session.Permissions.RequireKey(PermissionKind.Write, exchange, key);
+        return true;
+    }
+
+    private async ValueTask CreateIfMissingAsync(LinkAddress address)
+    {
+        if (address.Kind != AddressKind.AutoCreatedQueue)
+            return;
+        await Session.WaitForTopologyAsync();
+        if (!Exists(address))
+            await new QueueOperations(Session).AutoCreateAsync(address.Name);
+    }
+
+    private void ReleaseReservation()
+    {
+        Budget.Release(_reservedBytes);
+        _reservedBytes = 0;
+    }
+}
+
+/// <summary>The protocol's side of a <see cref="LinkPublisher"/>.</summary>
+public interface IPublisherOwner : ILinkOwner
+{
+    /// <summary>Reports that the oldest unconfirmed messages are as durable as their queues, or were refused.</summary>
+    void OnConfirmed(int count, AmqpException? refusal);
+}

@@ -1,0 +1,33 @@
+using System.Text;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol.Amqp;
+
+namespace LogCluster.QueueService.Topologies;
+
+/// <summary>
+/// The rules for queues that a link creates on first use, which follow ActiveMQ Artemis. Such a queue has priorities, and moves poison
+/// messages to NAME.DLQ unless a policy names a dead-letter exchange. An argument marks it, so that exported definitions preserve this.
+/// </summary>
+internal static class AutoCreatedQueues
+{
+    public const string Argument = "x-auto-created";
+    public const int DeliveryLimit = 10;
+
+    private const string DeadLetterSuffix = ".DLQ";
+
+    /// <summary>The pause before a dead-letter queue offers a rejected message again, since it discards nothing.</summary>
+    public static RetryDelay DeadLetterRetry { get; } = new(1_000, 1_000, AfterFailure: true, AfterReturn: false);
+
+    /// <summary>Returns the name of a queue's dead-letter queue; null if it is one itself.</summary>
+    public static string? DeadLetterQueueOf(string name) =>
+        name.EndsWith(DeadLetterSuffix, StringComparison.Ordinal) ? null : name + DeadLetterSuffix;
+
+    public static FieldTable ArgumentsOf(string name)
+    {
+        var marked = FieldTable.Of(Field.Of(Argument, true));
+        return DeadLetterQueueOf(name) is null ? marked : new QueueArguments(marked).AsQuorum();
+    }
+
+    public static bool IsValidName(string name) =>
+        Encoding.UTF8.GetByteCount(DeadLetterQueueOf(name) ?? name) <= byte.MaxValue && !name.AsSpan().ContainsAny('\r', '\n');
+}
