@@ -1,6 +1,7 @@
 using LogCluster.Amqp;
 using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Management;
+using LogCluster.Amqp10;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
@@ -56,7 +57,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
     }
 
     /// <summary>The protocol for a listener. Call <see cref="Open"/> first.</summary>
-    public ISessionProtocol Serve() => Require().Serve(new AmqpProtocol());
+    public ISessionProtocol Serve() => Require().Serve(new Amqp10Protocol(), new AmqpProtocol());
 
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
     public Task<ManagementResponse> ManageAsync(ManagementRequest request) => new AmqpNode(Require()).ManageAsync(request);

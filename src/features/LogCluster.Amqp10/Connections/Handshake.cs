@@ -1,0 +1,128 @@
+using LogCluster.Amqp10.Wire;
+using LogCluster.Core.Wire;
+using LogCluster.Networking;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
+using LogCluster.Rules;
+
+namespace LogCluster.Amqp10.Connections;
+
+/// <summary>
+/// Takes a client through the protocol headers, SASL (section 5.3) and open. A listener without users also accepts clients that skip SASL.
+/// It runs on the receive loop, and any unexpected frame ends the connection with an <see cref="IOException"/>.
+/// </summary>
+internal sealed class Handshake(ClientLogin login) : IHandshake
+{
+    private const string VirtualHostPrefix = "vhost:";
+
+    /// <summary>The advertised idle timeout. The broker tolerates four times as much, like an AMQP 0-9-1 connection by default.</summary>
+    private const int IdleTimeoutMs = 30_000;
+    private const int IdleTimeoutMsMin = 100;
+
+    /// <summary>The next performative; <see cref="Descriptor.None"/> for a protocol header.</summary>
+    private Descriptor _expected;
+    private string? _mechanism;
+
+    /// <param name="hasFailed">Whether a close follows at once. Clients then report its error as the result of connecting.</param>
+    public static void WriteOpen(WireWriter output, ClientLogin login, bool hasFailed)
+    {
+        var open = new OutgoingFrame(output, Descriptor.Open);
+        var properties = login.ServerProperties.Append(Field.Of("node", login.NodeName));
+        open.Fields.Text(login.NodeName).Null().Number(Amqp10Framing.FrameBytesMax);
+        open.Fields.Number(FormatCode.Unsigned16, ConnectionParameters.ChannelsMaxOffered).Number(IdleTimeoutMs).Null(count: 2);
+        open.Fields.Texts(FormatCode.Symbol32, "LINK_PAIR_V1_0", "ANONYMOUS-RELAY").Null();
+        open.Fields.Annotations(hasFailed ? properties.Append(Field.Of("amqp:connection-establishment-failed", true)) : properties);
+        open.End();
+    }
+
+    public async Task<QueueConnection?> ReadAsync(ReadOnlyMemory<byte> frame)
+    {
+        try
+        {
+            if (_expected == Descriptor.Open)
+                return await OpenAsync(Open.Read(Expect(frame, FrameType.Amqp)));
+            await (_expected == Descriptor.None ? ReadHeaderAsync(frame) : AuthenticateAsync(Expect(frame, FrameType.Sasl)));
+            return null;
+        }
+        catch (AmqpException e)
+        {
+            if (_expected == Descriptor.Open)
+                await login.SendAsync(output =>
+                {
+                    WriteOpen(output, login, hasFailed: true);
+                    new OutgoingFrame(output, Descriptor.Close).EndWith(e);
+                });
+            throw new InvalidFrameException(e.ReplyText);
+        }
+    }
+
+    private TypedValue Expect(ReadOnlyMemory<byte> frame, FrameType type) =>
+        Amqp10Framing.Open(frame, type).Performative is var found && found.Descriptor == _expected
+            ? found
+            : throw Errors.IllegalState($"expected {_expected}");
+
+    private async Task ReadHeaderAsync(ReadOnlyMemory<byte> header)
+    {
+        var isOpening = !login.Connection.NeedsLogin && header.Span.SequenceEqual(Amqp10Framing.AmqpHeader);
+        await login.SendAsync(output =>
+            output.WriteRaw(isOpening || _mechanism is not null ? Amqp10Framing.AmqpHeader : Amqp10Framing.SaslHeader)
+        );
+        _expected = isOpening ? Descriptor.Open : Descriptor.SaslInit;
+        if (isOpening)
+            return;
+        if (_mechanism is not null || !header.Span.SequenceEqual(Amqp10Framing.SaslHeader))
+            throw new InvalidFrameException("The AMQP 1.0 client skipped SASL, or sent an unsupported protocol header.");
+        await SendAsync(Descriptor.SaslMechanisms, fields => fields.Texts(FormatCode.Symbol32, login.Mechanisms));
+    }
+
+    private async Task AuthenticateAsync(TypedValue performative)
+    {
+        const int Ok = 0;
+        const int WrongCredentials = 1;
+        const int TemporaryFailure = 4;
+        var fields = new FieldList(performative);
+        _mechanism ??= fields.Text();
+        var response = fields.Value().Data;
+        if (response.IsEmpty && (_expected, _mechanism) is (Descriptor.SaslInit, "PLAIN"))
+        {
+            _expected = Descriptor.SaslResponse;
+            await SendAsync(Descriptor.SaslChallenge, challenge => challenge.Binary([]));
+            return;
+        }
+
+        var code = await login.AuthenticateAsync(_mechanism, response) switch
+        {
+            LoginOutcome.Admitted => Ok,
+            LoginOutcome.Withheld => TemporaryFailure,
+            _ => WrongCredentials,
+        };
+        await SendAsync(Descriptor.SaslOutcome, outcome => outcome.Number(FormatCode.Unsigned8, code));
+        _expected = code == Ok ? Descriptor.None : throw new IOException("Authentication failed.");
+    }
+
+    private async Task<Amqp10Connection> OpenAsync(Open open)
+    {
+        if (!login.IsFinalizedAt(ReleaseLevel.V011))
+            throw new AmqpException(ReplyCode.NotAllowed, "AMQP 1.0 requires a finalized upgrade; run logctl cluster finalize");
+        if (open is { FrameBytesMax: < Amqp10Framing.FrameBytesMin } or { IdleTimeoutMs: > 0 and < IdleTimeoutMsMin })
+            throw Errors.InvalidField(
+                $"max-frame-size must be at least {Amqp10Framing.FrameBytesMin}, and idle-time-out {IdleTimeoutMsMin} ms"
+            );
+        await login.EnterAsync(open.HostName?.Split(VirtualHostPrefix, 2) is ["", var name] ? Addresses.Checked(name) : "/");
+        var parameters = new ConnectionParameters("AMQP 1-0", (int)Math.Min(open.FrameBytesMax, Amqp10Framing.FrameBytesMax))
+        {
+            ClientProperties = FieldTable.Of(open.Properties.ToFields().Append(Field.Of("container_id", open.ContainerId))),
+            HeartbeatMs = open.IdleTimeoutMs is > 0 and < 2 * IdleTimeoutMs ? (int)open.IdleTimeoutMs : 2 * IdleTimeoutMs,
+            IdleTimeoutMs = 4 * IdleTimeoutMs,
+        };
+        return new(login, parameters);
+    }
+
+    private Task SendAsync(Descriptor performative, Action<ValueWriter> writeFields) =>
+        login.SendAsync(output =>
+        {
+            var frame = new OutgoingFrame(output, performative);
+            writeFields(frame.Fields);
+            frame.End();
+        });
+}

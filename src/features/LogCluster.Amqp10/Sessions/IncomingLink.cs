@@ -1,0 +1,126 @@
+using LogCluster.Amqp10.Wire;
+using LogCluster.Protocol.Amqp;
+
+namespace LogCluster.Amqp10.Sessions;
+
+/// <summary>
+/// A link on which the client sends. It processes deliveries in order, and grants credit only as they complete, so a blocked target stops
+/// this link while the connection continues to read.
+/// </summary>
+internal abstract class IncomingLink(Session session, Attach attach) : Link(session, attach)
+{
+    private readonly Queue<IncomingDelivery> _waiting = new();
+    private Task _processing = Task.CompletedTask;
+    private long _progressMs;
+    private bool _mustEcho;
+
+    public override bool HasWork => UnsettledCount > 0 || (IsOpen && Credit == 0);
+
+    public override long WaitingSinceMs => _waiting.Count > 0 ? _progressMs : long.MaxValue;
+
+    protected override int UnsettledCount => _waiting.Count;
+
+    /// <summary>The limit for credit and unfinished deliveries together.</summary>
+    protected abstract int Window { get; }
+
+    /// <summary>Takes ownership of a complete or aborted delivery.</summary>
+    public void Receive(IncomingDelivery delivery)
+    {
+        if (!IsClosing && FaultOf(delivery) is { } fault)
+            Fail(fault);
+        (DeliveryCount, Credit) = (DeliveryCount + 1, Credit - Math.Min(Credit, 1));
+        Touch();
+        if (IsClosing || delivery.Transfer.IsAborted)
+        {
+            delivery.Dispose();
+            return;
+        }
+
+        _waiting.Enqueue(delivery);
+        if (_waiting.Count == 1)
+            _processing = ProcessAllAsync();
+    }
+
+    public override void OnFlow(Flow flow) => _mustEcho |= flow.Echoes;
+
+    public override void Flush()
+    {
+        if (!IsOpen)
+            return;
+        var window = Connection.IsOutputFull ? 0 : Window;
+        var addedCredit = window - UnsettledCount - Credit;
+        var grants = addedCredit >= Math.Max(1, window / 4);
+        Credit += grants ? (uint)addedCredit : 0;
+        if (grants || _mustEcho)
+            WriteFlow();
+        _mustEcho = false;
+    }
+
+    /// <summary>Processes a message, whose body is valid until the call completes. An <see cref="AmqpException"/> rejects it.</summary>
+    protected abstract ValueTask ProcessAsync(Transfer transfer, MessageSections sections, ReadOnlyMemory<byte> body);
+
+    /// <summary>Returns whether an error concerns the link's target, so that later messages would fail as well.</summary>
+    protected virtual bool EndsLink(AmqpException error) => false;
+
+    /// <summary>Completes when the deliveries that preceded the close have been processed.</summary>
+    protected override Task CloseAsync() => _processing;
+
+    /// <summary>Settles a range of deliveries.</summary>
+    /// <param name="error">The reason for a rejection.</param>
+    protected void WriteOutcome(uint first, uint last, Descriptor outcome, AmqpException? error = null)
+    {
+        var disposition = Session.Frame(Descriptor.Disposition);
+        var state = disposition.Fields.Flag(true).Number(first).Number(last).Flag(true).List(outcome);
+        (error is null ? state : state.Error(error)).End();
+        disposition.End();
+    }
+
+    private AmqpException? FaultOf(IncomingDelivery delivery) =>
+        delivery switch
+        {
+            _ when Credit == 0 => Errors.Of("amqp:link:transfer-limit-exceeded", "the client sent a message without link credit"),
+            { Transfer.IsAborted: true } => null,
+            { IsTooLarge: true } => Errors.Of(
+                "amqp:link:message-size-exceeded",
+                $"a message of {delivery.SizeBytes} bytes exceeds the limit of {IncomingDelivery.BytesMax}"
+            ),
+            { Transfer.DeliveryId: null } => Errors.InvalidField("the first transfer of a delivery requires a delivery-id"),
+            _ => null,
+        };
+
+    private async Task ProcessAllAsync()
+    {
+        for (; _waiting.TryPeek(out var delivery); _waiting.Dequeue().Dispose())
+        {
+            _progressMs = Connection.MonotonicMs;
+            if (Failure is not null || Connection.HasFailed)
+                continue;
+            try
+            {
+                if (delivery.Transfer is not { Format: 0, HasState: false })
+                    throw Errors.Unsupported("custom message formats, resumed deliveries or transactional transfers");
+                var (sections, body) = MessageSections.Split(delivery.Join());
+                await ProcessAsync(delivery.Transfer, sections, body);
+            }
+            catch (AmqpException e)
+            {
+                Reject(delivery.Transfer, e);
+            }
+            catch (Exception e)
+            {
+                Connection.OnFailure(e);
+            }
+        }
+
+        Touch();
+    }
+
+    /// <summary>Rejects a message. A pre-settled one has no outcome, so only a detach can tell the client.</summary>
+    private void Reject(Transfer transfer, AmqpException error)
+    {
+        if (transfer is { IsSettled: false, DeliveryId: { } id } && !error.IsOfNode())
+            WriteOutcome(id, id, Descriptor.Rejected, error);
+        if (transfer.IsSettled || error.IsOfNode() || EndsLink(error))
+            Fail(error);
+    }
+}

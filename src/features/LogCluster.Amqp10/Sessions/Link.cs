@@ -1,0 +1,203 @@
+using LogCluster.Amqp10.Wire;
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
+
+namespace LogCluster.Amqp10.Sessions;
+
+/// <summary>
+/// The lifecycle of a link (section 2.6). It responds to the attach once its endpoint in the queue service is open, and to the detach once
+/// that endpoint has stored its work. A link that waits blocks no other.
+/// <code>
+/// opening --> attached --a detach, an error, or the end of the session--> closing --> closed
+///    +--an error: attach without a terminus------------------------------^
+/// </code>
+/// </summary>
+internal abstract class Link(Session session, Attach attach) : ILinkOwner
+{
+    private readonly TaskCompletionSource _closing = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private Detach? _clientDetach;
+
+    public Attach Request => attach;
+
+    /// <summary>The handle in the broker's frames.</summary>
+    public ushort Handle { get; } = session.Handles.Take();
+
+    public bool IsClosing => _closing.Task.IsCompleted;
+
+    public bool IsClosed { get; private set; }
+
+    public bool IsDetachedByClient => _clientDetach is not null;
+
+    /// <summary>Whether the link must be flushed in every turn.</summary>
+    public abstract bool HasWork { get; }
+
+    /// <summary>The monotonic time since which the oldest publish has waited; <see cref="long.MaxValue"/> if none waits.</summary>
+    public virtual long WaitingSinceMs => long.MaxValue;
+
+    public SurveyResult.LinkFacts Facts =>
+        new()
+        {
+            Handle = attach.Handle,
+            Name = Excerpt.Of(attach.Name),
+            IsIncoming = !attach.IsReceiver,
+            Address = Address ?? "",
+            DeliveryCount = DeliveryCount,
+            Credit = Credit,
+            Unsettled = UnsettledCount,
+        };
+
+    /// <summary>The link's end in the queue service; null for a management link.</summary>
+    public virtual LinkEndpoint? Endpoint => null;
+
+    public bool IsOpen => IsAttached && !IsClosing;
+
+    protected Session Session => session;
+
+    protected QueueConnection Connection => session.Connection;
+
+    /// <summary>The address of the broker's terminus; null for an anonymous link.</summary>
+    protected string? Address { get; set; } = attach.Node.Address;
+
+    /// <summary>The error with which the broker detaches the link.</summary>
+    protected AmqpException? Failure { get; private set; }
+
+    protected uint DeliveryCount { get; set; } = attach.IsReceiver ? 0 : attach.InitialDeliveryCount;
+
+    protected virtual uint Credit { get; set; }
+
+    protected virtual int UnsettledCount => 0;
+
+    /// <summary>Whether the client closed the link, its session or its connection itself, and without an error.</summary>
+    protected bool IsOrderly { get; private set; }
+
+    private bool IsAttached { get; set; }
+
+    /// <summary>Runs the link from its attach to its detach.</summary>
+    public void Start() => _ = Connection.GuardAsync(RunAsync, then: OnClosed);
+
+    public void Touch() => session.Touch(this);
+
+    public void Fail(AmqpException reason)
+    {
+        if (reason.IsOfNode())
+            Connection.Close(reason);
+        else if (Failure is null)
+            Connection.Log(reason);
+        Failure ??= reason;
+        Close(isOrderly: false);
+    }
+
+    public void Close(bool isOrderly)
+    {
+        if (_closing.TrySetResult())
+            IsOrderly = isOrderly;
+    }
+
+    public void OnDetach(Detach detach)
+    {
+        _clientDetach = detach;
+        Close(isOrderly: !detach.HasError);
+    }
+
+    public abstract void OnFlow(Flow flow);
+
+    /// <summary>Writes the dispositions and flows of this turn.</summary>
+    public abstract void Flush();
+
+    /// <summary>Opens the endpoint. An <see cref="AmqpException"/> rejects the link.</summary>
+    protected virtual Task OpenAsync() => Task.CompletedTask;
+
+    /// <summary>Releases the endpoint, even if it failed to open.</summary>
+    protected abstract Task CloseAsync();
+
+    /// <summary>Returns the parsed address, after creating the node of a dynamic terminus.</summary>
+    protected async Task<LinkAddress?> ResolveAsync()
+    {
+        if (attach.Node.IsDynamic)
+            Address = await Endpoint!.CreateTemporaryAsync(attach.Node.IsTopic);
+        return Address is null ? null : Addresses.Parse(Address, attach.Node.IsTopic);
+    }
+
+    protected void WriteFlow(bool drains = false)
+    {
+        var flow = session.BeginFlow();
+        flow.Fields.Number(Handle).Number(DeliveryCount).Number(Credit).Null().Flag(drains);
+        flow.End();
+    }
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            await AttachAsync();
+            await _closing.Task;
+        }
+        finally
+        {
+            await CloseAsync();
+        }
+
+        if (session.IsEnding && _clientDetach is null && Failure is null)
+            return;
+        var detach = session.Frame(Descriptor.Detach);
+        detach.Fields.Number(Handle).Flag(_clientDetach?.Closes ?? true);
+        detach.EndWith(Failure);
+    }
+
+    private async Task AttachAsync()
+    {
+        try
+        {
+            await session.Admitted;
+            CheckTerminus();
+            await OpenAsync();
+            IsAttached = true;
+        }
+        catch (AmqpException e)
+        {
+            Fail(e);
+        }
+
+        var response = session.Frame(Descriptor.Attach);
+        var fields = response.Fields.Text(attach.Name).Number(Handle).Flag(!attach.IsReceiver);
+        fields
+            .Number(FormatCode.Unsigned8, attach.SenderSettleMode)
+            .Number(FormatCode.Unsigned8, attach.IsReceiver ? attach.ReceiverSettleMode : 0);
+        WriteTerminus(fields, attach.Source, isOwn: attach.IsReceiver);
+        WriteTerminus(fields, attach.Target, isOwn: !attach.IsReceiver);
+        fields.Null(count: 2).Number(0).Number(FormatCode.Unsigned64, attach.IsReceiver ? null : IncomingDelivery.BytesMax);
+        if (Address == Addresses.Management)
+            fields.Null(count: 2).Annotations([Field.Of("paired", true)]);
+        response.End();
+        Touch();
+    }
+
+    private void CheckTerminus()
+    {
+        var terminus = attach.Node.Value;
+        if (attach.Resumes || terminus.Descriptor == Descriptor.Coordinator)
+            throw Errors.Unsupported(attach.Resumes ? "link resumption" : "transactions over AMQP 1.0");
+        if (terminus.IsNull && attach.IsReceiver)
+            throw new AmqpException(ReplyCode.NotFound, "the link has no source, and no subscription has its name");
+        if (!terminus.IsList || terminus.Descriptor != (attach.IsReceiver ? Descriptor.Source : Descriptor.Target))
+            throw Errors.InvalidField("a sender requires a target, and a receiver requires a source");
+        if (Address is "$cbs" or "$management")
+            throw Errors.Unsupported($"the Azure address {Address}");
+    }
+
+    private void WriteTerminus(ValueWriter fields, Terminus terminus, bool isOwn)
+    {
+        if (isOwn && IsAttached)
+            terminus.WriteTo(fields, Address);
+        else
+            fields.Value(isOwn ? default : terminus.Value);
+    }
+
+    private void OnClosed()
+    {
+        IsClosed = true;
+        session.OnClosed(this);
+    }
+}

@@ -1,0 +1,12 @@
+namespace LogCluster.Amqp10.Sessions;
+
+/// <summary>Allocates channel numbers or link handles. It reuses released ones, so they stay within the client's limit.</summary>
+internal sealed class NumberPool
+{
+    private readonly Stack<ushort> _released = new();
+    private ushort _next;
+
+    public ushort Take() => _released.TryPop(out var number) ? number : _next++;
+
+    public void Release(ushort number) => _released.Push(number);
+}

@@ -1,0 +1,86 @@
+using LogCluster.Amqp10.Wire;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Protocols;
+
+namespace LogCluster.Amqp10.Sessions;
+
+/// <summary>A link that publishes to its target or, if it is anonymous, to the address in each message.</summary>
+internal sealed class PublishLink : IncomingLink, IPublisherOwner
+{
+    private readonly LinkPublisher _publisher;
+    private readonly Queue<(Transfer Transfer, bool IsRouted)> _unconfirmed = new();
+    private LinkAddress? _target;
+
+    public PublishLink(Session session, Attach attach)
+        : base(session, attach) => _publisher = new(session.Connection, this);
+
+    public override LinkEndpoint Endpoint => _publisher;
+
+    public override long WaitingSinceMs => Math.Min(base.WaitingSinceMs, _publisher.WaitingSinceMs);
+
+    protected override int UnsettledCount => base.UnsettledCount + _unconfirmed.Count;
+
+    protected override int Window => _publisher.Window;
+
+    public override void Flush()
+    {
+        _publisher.Flush();
+        base.Flush();
+    }
+
+    /// <summary>Settles the oldest deliveries, with one disposition for each run of consecutive ids with the same outcome.</summary>
+    public void OnConfirmed(int count, AmqpException? refusal)
+    {
+        while (count-- > 0)
+        {
+            if (_unconfirmed.Dequeue() is not ({ IsSettled: false, DeliveryId: { } first }, var isRouted))
+                continue;
+            var last = first;
+            for (
+                ;
+                count > 0 && _unconfirmed.Peek() is var next && (next.Transfer.DeliveryId, next.IsRouted) == (last + 1, isRouted);
+                count--
+            )
+                last = _unconfirmed.Dequeue().Transfer.DeliveryId!.Value;
+            var outcome = isRouted ? Descriptor.Accepted : Descriptor.Released;
+            WriteOutcome(first, last, refusal is null ? outcome : Descriptor.Rejected, refusal);
+        }
+    }
+
+    protected override async Task OpenAsync()
+    {
+        _target = await ResolveAsync();
+        if (_target is { } target)
+            await _publisher.OpenAsync(target);
+    }
+
+    protected override async ValueTask ProcessAsync(Transfer transfer, MessageSections sections, ReadOnlyMemory<byte> body)
+    {
+        if (sections.Annotations["x-opt-delivery-time"].Number > Connection.WallClockMs)
+            throw Errors.Unsupported("x-opt-delivery-time; publish with x-delay to an exchange of the type x-delayed-message");
+        var address = _target ?? AddressOf(sections);
+        await _publisher.ReserveAsync(address, sections.Bytes.Length + body.Length);
+        var isRouted = _publisher.Publish(address, new(sections.Bytes), body.Span);
+        _unconfirmed.Enqueue((transfer, isRouted));
+        if (!isRouted && _target is { Kind: not AddressKind.Exchange })
+            Fail(Errors.Deleted(Address));
+    }
+
+    protected override bool EndsLink(AmqpException error) =>
+        _target is not null && error.Code is ReplyCode.NotFound or ReplyCode.AccessRefused;
+
+    protected override async Task CloseAsync()
+    {
+        await base.CloseAsync();
+        await _publisher.CloseAsync(IsOrderly);
+    }
+
+    private static LinkAddress AddressOf(MessageSections message)
+    {
+        const int JmsTopic = 1;
+        const int JmsTemporaryTopic = 3;
+        return message[PropertyField.To].Text is { Length: > 0 } to
+            ? Addresses.Parse(to, isTopic: message.Annotations["x-opt-jms-dest"].Number is JmsTopic or JmsTemporaryTopic)
+            : throw AmqpException.Precondition("a message on an anonymous link requires an address in its 'to' property");
+    }
+}

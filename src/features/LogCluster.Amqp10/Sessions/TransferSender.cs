@@ -1,0 +1,126 @@
+using System.Buffers.Binary;
+using LogCluster.Amqp10.Wire;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.Protocol.Amqp;
+
+namespace LogCluster.Amqp10.Sessions;
+
+/// <summary>
+/// Splits a session's deliveries into transfer frames, within the client's incoming window (section 2.5.6). What does not fit is copied
+/// and withheld, in order, until the window opens.
+/// </summary>
+internal sealed class TransferSender(Session session, uint initialWindow)
+{
+    /// <summary>An upper bound on the frame header and the transfer performative.</summary>
+    private const int OverheadBytes = 48;
+
+    private readonly LinkedList<(Delivery Delivery, PooledBuffer Memory)> _withheld = [];
+    private long _window = initialWindow;
+    private uint _nextDeliveryId;
+
+    public uint NextTransferId { get; private set; }
+
+    public bool IsBlocked => _window <= 0;
+
+    public long WithheldBytes { get; private set; }
+
+    /// <summary>The monotonic time since which the first withheld delivery has been first.</summary>
+    public long BlockedSinceMs { get; private set; }
+
+    /// <param name="payload">Valid only during the call.</param>
+    public void Send(OutgoingLink link, ulong? tag, Payload payload)
+    {
+        var delivery = new Delivery(link, tag, payload);
+        if (TryWrite(ref delivery))
+            return;
+        var memory = new PooledBuffer(delivery.Rest.Length);
+        delivery.Rest.CopyTo(memory.Span);
+        if (_withheld.Count == 0)
+            BlockedSinceMs = session.Connection.MonotonicMs;
+        _withheld.AddLast((delivery with { Rest = new(memory.Memory) }, memory));
+        WithheldBytes += memory.Length;
+        link.WithheldCount++;
+    }
+
+    public void OnFlow(Flow flow)
+    {
+        _window = flow.IncomingWindow - (long)Math.Max(0, (int)(NextTransferId - (flow.NextIncomingId ?? 0)));
+        for (; _withheld.First is { } first && TryWrite(ref first.ValueRef.Delivery); BlockedSinceMs = session.Connection.MonotonicMs)
+            Remove(first);
+    }
+
+    /// <summary>Discards the withheld deliveries of a closing link. Its detach aborts one that is partly sent.</summary>
+    public void Drop(OutgoingLink link)
+    {
+        for (var next = _withheld.First; next is { } node && link.WithheldCount > 0; )
+        {
+            next = node.Next;
+            if (node.Value.Delivery.Link == link)
+                Remove(node);
+        }
+    }
+
+    private void Remove(LinkedListNode<(Delivery Delivery, PooledBuffer Memory)> node)
+    {
+        _withheld.Remove(node);
+        WithheldBytes -= node.Value.Memory.Length;
+        node.Value.Delivery.Link.WithheldCount--;
+        node.Value.Memory.Dispose();
+    }
+
+    /// <summary>Writes frames while the window is open. Returns whether the delivery is complete.</summary>
+    private bool TryWrite(ref Delivery delivery)
+    {
+        Span<byte> tagBytes = stackalloc byte[sizeof(uint)];
+        for (; delivery.Rest.Length > 0 && _window > 0; _window--, NextTransferId++)
+        {
+            if (delivery is { Id: null, Tag: { } tag })
+                delivery.Link.OnSent(_nextDeliveryId, tag);
+            var id = delivery.Id ??= _nextDeliveryId++;
+            var length = Math.Min(delivery.Rest.Length, session.Connection.Parameters.FrameBytesMax - OverheadBytes);
+            BinaryPrimitives.WriteUInt32BigEndian(tagBytes, id);
+            var transfer = session.Frame(Descriptor.Transfer);
+            transfer.Fields.Number(delivery.Link.Handle).Number(id).Binary(tagBytes).Number(0);
+            transfer.Fields.Flag(delivery.Tag is null).Flag(length < delivery.Rest.Length);
+            transfer.End(length);
+            delivery.Rest = delivery.Rest.WriteTo(session.Connection.Output, length);
+        }
+
+        return delivery.Rest.Length == 0;
+    }
+
+    /// <param name="Id">Null until the first frame is written.</param>
+    private record struct Delivery(OutgoingLink Link, ulong? Tag, Payload Rest, uint? Id = null);
+}
+
+/// <summary>An encoded message in three parts, so that its body is not copied to join them.</summary>
+internal readonly record struct Payload(
+    ReadOnlyMemory<byte> Prefix,
+    ReadOnlyMemory<byte> Body = default,
+    ReadOnlyMemory<byte> Footer = default
+)
+{
+    public int Length => Prefix.Length + Body.Length + Footer.Length;
+
+    public void CopyTo(Span<byte> destination)
+    {
+        Prefix.Span.CopyTo(destination);
+        Body.Span.CopyTo(destination[Prefix.Length..]);
+        Footer.Span.CopyTo(destination[(Prefix.Length + Body.Length)..]);
+    }
+
+    /// <summary>Writes the first bytes, and returns the rest.</summary>
+    public Payload WriteTo(WireWriter output, int length)
+    {
+        return new(Write(Prefix), Write(Body), Write(Footer));
+
+        ReadOnlyMemory<byte> Write(ReadOnlyMemory<byte> part)
+        {
+            var count = Math.Min(length, part.Length);
+            output.WriteRaw(part.Span[..count]);
+            length -= count;
+            return part[count..];
+        }
+    }
+}

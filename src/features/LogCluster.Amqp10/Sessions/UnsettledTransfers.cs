@@ -1,0 +1,52 @@
+using LogCluster.Amqp10.Wire;
+using LogCluster.Protocol.Amqp;
+
+namespace LogCluster.Amqp10.Sessions;
+
+/// <summary>The deliveries of a session that the client has not settled, by delivery id.</summary>
+internal sealed class UnsettledTransfers
+{
+    private readonly Dictionary<uint, (ConsumeLink Link, ulong Tag)> _byId = [];
+
+    public static bool IsOutcome(TypedValue state) => state.Descriptor is >= Descriptor.Accepted and <= Descriptor.Modified;
+
+    public void Add(uint id, ConsumeLink link, ulong tag) => _byId[id] = (link, tag);
+
+    /// <summary>Applies a disposition, and returns whether it settled a delivery. Unknown ids are ignored.</summary>
+    public bool Settle(Disposition disposition)
+    {
+        var (count, distance) = (_byId.Count, disposition.Last - disposition.First);
+        if (distance > int.MaxValue)
+            throw Errors.InvalidField("the last delivery id of a disposition precedes the first");
+        if (distance <= count)
+        {
+            for (var i = 0u; i <= distance; i++)
+                Settle(disposition.First + i, disposition.State);
+        }
+        else
+        {
+            foreach (var i in DistancesFrom(disposition.First, distance))
+                Settle(disposition.First + i, disposition.State);
+        }
+
+        return _byId.Count < count;
+    }
+
+    public void Forget(ConsumeLink link)
+    {
+        if (link.Endpoint.UnsettledCount == 0)
+            return;
+        foreach (var (id, _) in _byId.Where(entry => entry.Value.Link == link))
+            _byId.Remove(id);
+        _byId.TrimExcess();
+    }
+
+    private List<uint> DistancesFrom(uint first, uint distanceMax) =>
+        [.. _byId.Keys.Select(id => id - first).Where(distance => distance <= distanceMax).Order()];
+
+    private void Settle(uint id, TypedValue state)
+    {
+        if (_byId.Remove(id, out var delivery))
+            delivery.Link.Settle(delivery.Tag, state);
+    }
+}

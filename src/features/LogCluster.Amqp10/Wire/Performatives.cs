@@ -1,0 +1,180 @@
+using LogCluster.Protocol.Amqp;
+
+namespace LogCluster.Amqp10.Wire;
+
+/// <summary>The fields of open (section 2.7.1) that the broker uses.</summary>
+internal sealed record Open(string ContainerId, string? HostName, uint FrameBytesMax, uint IdleTimeoutMs, TypedValue Properties)
+{
+    public static Open Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        var (container, host, frameBytesMax) = (fields.Text(), fields.OptionalText(), fields.OptionalNumber());
+        fields.Skip(1);
+        var idleTimeoutMs = fields.OptionalNumber();
+        fields.Skip(4);
+        return new(container, host, frameBytesMax ?? uint.MaxValue, idleTimeoutMs ?? 0, fields.Value());
+    }
+}
+
+/// <summary>The fields of begin (section 2.7.2) that the broker uses.</summary>
+internal readonly record struct Begin(uint? RemoteChannel, uint NextOutgoingId, uint IncomingWindow)
+{
+    public static Begin Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        return new(fields.OptionalNumber(), fields.Number(), fields.Number());
+    }
+}
+
+/// <summary>The fields of attach (section 2.7.3) that the broker uses.</summary>
+/// <param name="IsReceiver">Whether the client receives messages on the link.</param>
+internal sealed record Attach(
+    string Name,
+    uint Handle,
+    bool IsReceiver,
+    uint? SenderSettleMode,
+    uint? ReceiverSettleMode,
+    Terminus Source,
+    Terminus Target
+)
+{
+    public uint InitialDeliveryCount { get; private init; }
+
+    /// <summary>The largest message that the client accepts.</summary>
+    public long MessageBytesMax { get; private init; }
+
+    public bool Resumes { get; private init; }
+
+    public TypedValue Properties { get; private init; }
+
+    public int SizeBytes { get; private init; }
+
+    /// <summary>Whether the sender settles each delivery as it sends it.</summary>
+    public bool IsPreSettled => SenderSettleMode == 1;
+
+    /// <summary>The terminus at the broker's end.</summary>
+    public Terminus Node => IsReceiver ? Source : Target;
+
+    public static Attach Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        var attach = new Attach(
+            fields.Text(),
+            fields.Number(),
+            fields.Flag(),
+            fields.OptionalNumber(),
+            fields.OptionalNumber(),
+            new(fields.Value()),
+            new(fields.Value())
+        );
+        var (unsettled, _, deliveryCount, messageBytesMax) = (
+            fields.Value(),
+            fields.Flag(),
+            fields.OptionalNumber(),
+            fields.Value().Number
+        );
+        fields.Skip(2);
+        return attach with
+        {
+            Resumes = !unsettled.Items.IsAtEnd,
+            InitialDeliveryCount = deliveryCount ?? 0,
+            MessageBytesMax = messageBytesMax > 0 ? messageBytesMax.Value : long.MaxValue,
+            Properties = fields.Value(),
+            SizeBytes = performative.Encoded.Length,
+        };
+    }
+}
+
+/// <summary>A source or a target (sections 3.5.3 and 3.5.4).</summary>
+internal readonly record struct Terminus(TypedValue Value)
+{
+    public string? Address => Value[0].Text is { Length: > 0 } address ? address : null;
+
+    public bool IsDurable => Value[1].Number > 0;
+
+    public bool IsDynamic => Value[4].Flag == true;
+
+    /// <summary>Whether a source asks for copies of the messages, as a browser does.</summary>
+    public bool Copies => Value[6].Is("copy");
+
+    public TypedValue Filters => Value[7];
+
+    public TypedValue DefaultOutcome => Value[8];
+
+    public bool IsTopic => Has("topic") || Has("temporary-topic");
+
+    public bool Has(string capability) => Value[Value.Descriptor == Descriptor.Source ? 10 : 6].Contains(capability);
+
+    /// <summary>Writes this terminus with another address.</summary>
+    public void WriteTo(ValueWriter writer, string? address)
+    {
+        writer.List(Value.Descriptor).Text(address);
+        foreach (var field in Value.Items.Remaining().Skip(1))
+            writer.Value(field);
+        writer.End();
+    }
+}
+
+/// <summary>The fields of flow (section 2.7.4) that the broker uses. The link's fields count only with a handle.</summary>
+internal readonly record struct Flow(
+    uint? NextIncomingId,
+    uint IncomingWindow,
+    uint? Handle,
+    uint? DeliveryCount,
+    uint? Credit,
+    bool Drains,
+    bool Echoes
+)
+{
+    public static Flow Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        var (nextIncomingId, window) = (fields.OptionalNumber(), fields.Number());
+        fields.Skip(2);
+        var (handle, deliveryCount, credit) = (fields.OptionalNumber(), fields.OptionalNumber(), fields.OptionalNumber());
+        fields.Skip(1);
+        return new(nextIncomingId, window, handle, deliveryCount, credit, fields.Flag(), fields.Flag());
+    }
+}
+
+/// <summary>The fields of transfer (section 2.7.5) that the broker uses. Only a delivery's first frame needs an id.</summary>
+/// <param name="HasState">Whether the transfer resumes a delivery or belongs to a transaction.</param>
+internal readonly record struct Transfer(
+    uint Handle,
+    uint? DeliveryId,
+    uint Format,
+    bool IsSettled,
+    bool HasMore,
+    bool HasState,
+    bool IsAborted
+)
+{
+    public static Transfer Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        var (handle, id, _, format) = (fields.Number(), fields.OptionalNumber(), fields.Value(), fields.OptionalNumber());
+        var (isSettled, hasMore, _, state, resumes) = (fields.Flag(), fields.Flag(), fields.Value(), fields.Value(), fields.Flag());
+        return new(handle, id, format ?? 0, isSettled, hasMore, resumes || state.Descriptor > Descriptor.Modified, fields.Flag());
+    }
+}
+
+/// <summary>A disposition (section 2.7.6), for a range of delivery ids that may wrap around.</summary>
+internal readonly record struct Disposition(bool IsReceiver, uint First, uint Last, bool IsSettled, TypedValue State)
+{
+    public static Disposition Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        var (isReceiver, first) = (fields.Flag(), fields.Number());
+        return new(isReceiver, first, fields.OptionalNumber() ?? first, fields.Flag(), fields.Value());
+    }
+}
+
+/// <summary>A detach (section 2.7.7).</summary>
+internal readonly record struct Detach(uint Handle, bool Closes, bool HasError)
+{
+    public static Detach Read(TypedValue performative)
+    {
+        var fields = new FieldList(performative);
+        return new(fields.Number(), fields.Flag(), !fields.Value().IsNull);
+    }
+}
