@@ -20,7 +20,8 @@ internal sealed class ConnectionCalls(ApiCall call)
             ["node"] = ClientLogin.NameOf(new(connection.Node)),
             ["state"] = connection.IsBlocked ? "blocked" : "running",
             ["type"] = "network",
-            ["protocol"] = "AMQP 0-9-1",
+            ["protocol"] = connection.Protocol is "" ? "AMQP 0-9-1" : connection.Protocol,
+            ["container_id"] = new FieldTable(connection.ClientProperties).Find("container_id")?.Text,
             ["host"] = connection.Host,
             ["port"] = connection.Port,
             ["peer_host"] = connection.PeerHost,
@@ -31,6 +32,7 @@ internal sealed class ConnectionCalls(ApiCall call)
             ["frame_max"] = connection.FrameBytesMax,
             ["channel_max"] = connection.ChannelsMax,
             ["channels"] = connection.Channels.Count,
+            ["links"] = new JsonArray([.. connection.Channels.SelectMany(session => session.Links).Select(RowOf)]),
             ["client_properties"] = new FieldTable(connection.ClientProperties).ToJson(),
             ["user_provided_name"] = new FieldTable(connection.ClientProperties).Find("connection_name")?.Text,
         };
@@ -74,6 +76,16 @@ internal sealed class ConnectionCalls(ApiCall call)
             select (connection, channel),
             row => RowOf(row.connection, row.channel)
         );
+
+    /// <summary>Lists the sessions of an AMQP 1.0 connection, with their links.</summary>
+    public async Task<ManagementResponse> ListSessionsAsync(string name) =>
+        await FindAsync(name) is not { } connection ? ManagementResponse.Missing : call.Many(connection.Channels, session => new()
+                {
+                    ["channel_number"] = session.Number,
+                    ["outgoing_unsettled_deliveries"] = session.Unacknowledged,
+                    ["incoming_links"] = new JsonArray([.. session.Links.Where(link => link.IsIncoming).Select(RowOf)]),
+                    ["outgoing_links"] = new JsonArray([.. session.Links.Where(link => !link.IsIncoming).Select(RowOf)]),
+                });
 
     public async Task<List<ConsumerRow>> ConsumersAsync(string? host)
     {
@@ -121,6 +133,17 @@ internal sealed class ConnectionCalls(ApiCall call)
                 ["peer_host"] = connection.PeerHost,
                 ["peer_port"] = connection.PeerPort,
             },
+        };
+
+    private static JsonObject RowOf(SurveyResult.LinkFacts link) =>
+        new()
+        {
+            ["handle"] = link.Handle,
+            ["link_name"] = link.Name,
+            [link.IsIncoming ? "target_address" : "source_address"] = link.Address,
+            ["delivery_count"] = link.DeliveryCount,
+            ["credit"] = link.Credit,
+            [link.IsIncoming ? "unconfirmed_messages" : "unsettled_messages"] = link.Unsettled,
         };
 
     private async Task<ManagementResponse> CloseAsync(List<SurveyResult.ConnectionFacts> connections)

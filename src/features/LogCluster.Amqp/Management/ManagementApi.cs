@@ -136,6 +136,8 @@ internal static class ManagementApi
             ["connections", "username", var user] => call.Many(await new ConnectionCalls(call).OfUserAsync(user), ConnectionCalls.RowOf),
             ["connections", var name] => await new ConnectionCalls(call).ReadAsync(name),
             ["channels", var name] => await new ConnectionCalls(call).ReadChannelAsync(name),
+            ["connections", var name, "sessions"] => await new ConnectionCalls(call).ListSessionsAsync(name),
+
             ["connections", var name, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host: null, name),
             ["channels"] or ["vhosts", _, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host, connectionName: null),
             ["consumers"] or ["consumers", _] => call.Many(await new ConnectionCalls(call).ConsumersAsync(host), row => row.ToJson()),

@@ -211,11 +211,22 @@ public sealed class ManagementClient(Cluster cluster)
         new(
             $"{row["vhost"]}",
             $"{row["name"]}",
-            $"{row["user_provided_name"] ?? row["client_properties"]!["product"]}",
+            $"{row["user_provided_name"] ?? row["client_properties"]!["product"] ?? row["container_id"]}",
             $"{row["user"]}",
             $"{row["state"]}",
             (int)row["channels"]!,
-            (long)row["connected_at"]!
+            (long)row["connected_at"]!,
+            $"{row["protocol"]}".Replace("1-0", "1.0", StringComparison.Ordinal),
+            [.. row["links"]?.AsArray().Select(link => LinkOf(link!)) ?? []]
+        );
+
+    private static AmqpLinkRow LinkOf(JsonNode link) =>
+        new(
+            $"{link["link_name"]}",
+            link["source_address"] is null ? "sender" : "receiver",
+            $"{link["source_address"] ?? link["target_address"]}",
+            (long)link["credit"]!,
+            (int)(link["unconfirmed_messages"] ?? link["unsettled_messages"])!
         );
 
     private static string[] PairsOf(JsonNode? table) => [.. table!.AsObject().Select(entry => $"{entry.Key}={entry.Value}")];
@@ -359,4 +370,19 @@ public sealed record AmqpBindingRow(string Vhost, string Source, string Key, str
     public bool IsDead { get; init; }
 }
 
-public sealed record AmqpConnectionRow(string Vhost, string Name, string Client, string User, string State, int Channels, long ConnectedMs);
+public sealed record AmqpConnectionRow(
+    string Vhost,
+    string Name,
+    string Client,
+    string User,
+    string State,
+    int Channels,
+    long ConnectedMs,
+    string Protocol,
+    AmqpLinkRow[] Links
+);
+
+/// <summary>A link of an AMQP 1.0 connection.</summary>
+/// <param name="Role">The client's role: sender or receiver.</param>
+/// <param name="Address">Empty for an anonymous link.</param>
+public sealed record AmqpLinkRow(string Name, string Role, string Address, long Credit, int Unsettled);

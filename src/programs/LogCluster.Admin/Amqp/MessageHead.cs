@@ -1,7 +1,10 @@
 using System.Globalization;
 using System.Text;
+using System.Text.Encodings.Web;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
+using LogCluster.Admin.Logs;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Admin.Amqp;
@@ -14,6 +17,8 @@ public static class MessageHead
     /// <summary>Deeper tables appear as bytes, because readers of JSON limit its depth.</summary>
     private const int DepthMax = 16;
 
+    private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
     /// <summary>Returns the route and the properties by their AMQP names; null if the record header is missing or malformed.</summary>
     public static JsonObject? Find(IEnumerable<KeyValuePair<string, byte[]?>> headers)
     {
@@ -23,13 +28,55 @@ public static class MessageHead
         )
             return null;
         Field[] route = [Field.Of("exchange", message.Exchange), Field.Of("routing_key", TextOf(message.RoutingKey))];
-        return ObjectOf(route.Concat(message.BasicProperties.ToFields()), DepthMax);
+        var properties = message.Properties.IsAmqp10 ? FieldsOf(message.Properties.ToSections()) : message.BasicProperties.ToFields();
+        return ObjectOf(route.Concat(properties), DepthMax);
+    }
+
+    /// <summary>Returns an AMQP 1.0 body of typed values as JSON, with an array for several sections. Null for any other record.</summary>
+    internal static SchemaContent? DecodeBody(ConsumedRecord record)
+    {
+        const string Format = "AMQP 1.0";
+        const int DecodedBytesMax = 256 << 10;
+        if (
+            record.Value is not [0, ..] body
+            || record.Header(Header) is not { } head
+            || AmqpMessage.TryJoin(head, [])?.Properties is not { IsAmqp10: true } properties
+            || !properties.ToSections().HasEncodedBody
+        )
+            return null;
+        if (body.Length > DecodedBytesMax)
+            return new(Format, Json: null, "The body is too large to decode.");
+        try
+        {
+            var sections = new ValueReader(body).Remaining().ToList();
+            sections.ForEach(section => section.Check());
+            var value = sections is [var only] ? only.ToField() : Field.Of("", sections.Select(section => section.ToField()));
+            return new(Format, Encoding.UTF8.GetBytes(ValueOf(value, DepthMax)?.ToJsonString(Readable) ?? "null"));
+        }
+        catch (AmqpException e)
+        {
+            return new(Format, Json: null, $"The body cannot be decoded: {e.Message}.");
+        }
     }
 
     /// <summary>
     /// Returns whether the cluster dead-lettered a message, and so wrote its x-death header. No AMQP publisher can set this.
     /// </summary>
     internal static bool IsDeadLetter(byte[]? head) => AmqpMessage.TryJoin(head, []) is { IsDeadLetter: true };
+
+    private static IEnumerable<Field> FieldsOf(MessageSections message) =>
+        [
+            .. FieldsOf<HeaderField>(message.Header),
+            .. FieldsOf<PropertyField>(message.Properties),
+            Field.Of("headers", FieldTable.Of([.. message.ApplicationProperties.ToFields(), .. message.Annotations.ToFields()])),
+        ];
+
+    private static IEnumerable<Field> FieldsOf<TName>(TypedValue section)
+        where TName : struct, Enum =>
+        Enum.GetNames<TName>()
+            .Select(name => Encoding.ASCII.GetBytes(JsonNamingPolicy.SnakeCaseLower.ConvertName(name)))
+            .Zip(section.Items.Remaining(), (name, value) => value.ToField() with { NameUtf8 = name })
+            .Where(field => !field.IsVoid);
 
     private static string TextOf(ReadOnlySpan<byte> bytes) =>
         Utf8.IsValid(bytes) ? Encoding.UTF8.GetString(bytes) : $"base64:{Convert.ToBase64String(bytes)}";

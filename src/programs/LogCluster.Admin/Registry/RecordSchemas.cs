@@ -1,4 +1,5 @@
 using System.Globalization;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.SchemaFormats;
@@ -34,6 +35,8 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
     /// </summary>
     public async ValueTask<ConsumedRecord> DecodeAsync(ConsumedRecord record)
     {
+        if (record.ValueContent is null && MessageHead.DecodeBody(record) is { } body)
+            return record with { ValueContent = body };
         if (
             _hasNoRegistry
             || (record.KeyContent ?? record.ValueContent) is not null

@@ -52,6 +52,7 @@ internal static class QueuesCommand
             QueueChanges.Delete(common),
             Consumers(common),
             Connections(common),
+            Links(common),
             Close(common),
         };
 
@@ -181,6 +182,21 @@ internal static class QueuesCommand
         );
     }
 
+    private static LogctlCommand Links(CommonOptions common)
+    {
+        var host = Parameter.WithValue<string?>("--vhost", "NAME", "Only this virtual host.");
+        return new LogctlCommand("links", "List the AMQP 1.0 links of all nodes, with their credit.", "logctl queues links")
+        {
+            host,
+        }.WithAction(common, async context =>
+        {
+            var connections = await new ManagementClient(context.Cluster).ConnectionsAsync(context.Get(host));
+            using var rows = context.List("No AMQP 1.0 links.", "connection", "vhost", "role", "address", "credit", "unsettled", "name");
+            foreach (var (connection, link) in connections.SelectMany(connection => connection.Links, ValueTuple.Create))
+                rows.Write(connection.Name, connection.Vhost, link.Role, link.Address, link.Credit, link.Unsettled, link.Name);
+        });
+    }
+
     private static LogctlCommand Close(CommonOptions common)
     {
         var name = new Argument<string>("connection")
@@ -205,9 +221,19 @@ internal static class QueuesCommand
 
     private static void Show(CommandContext context, IEnumerable<AmqpConnectionRow> connections)
     {
-        using var rows = context.List("No AMQP connections.", "connection", "vhost", "client", "user", "state", "channels", "since");
+        using var rows = context.List(
+            "No AMQP connections.",
+            "connection",
+            "vhost",
+            "client",
+            "user",
+            "state",
+            "channels",
+            "since",
+            "protocol"
+        );
         foreach (var row in connections)
-            rows.Write(row.Name, row.Vhost, row.Client, row.User, row.State, row.Channels, TimeText.ToIso(row.ConnectedMs));
+            rows.Write(row.Name, row.Vhost, row.Client, row.User, row.State, row.Channels, TimeText.ToIso(row.ConnectedMs), row.Protocol);
     }
 
     private static async Task<List<QueueInfo>> WithRatesAsync(CommandContext context, Func<Task<List<QueueInfo>>> sample)

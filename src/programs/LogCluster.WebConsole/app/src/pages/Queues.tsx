@@ -28,6 +28,9 @@ const sourcesOf = ({ vhost, topics, bindings }: Queue) => (vhost ? [...new Set(b
 export function Queues() {
   const matches = useMatcher();
   const connections = useLive(["connections"], () => api.GET("/api/connections"));
+  const links = (connections.data?.data ?? []).flatMap((connection) =>
+    connection.links.map((link, index) => ({ ...link, connection, key: `${connection.name} ${index}` })),
+  );
   const actions = (
     <>
       <Filter label="Search names" />
@@ -72,6 +75,7 @@ export function Queues() {
                   ["User", (row) => visible(row.user)],
                   ["Virtual host", (row) => visible(row.vhost)],
                   ["State", (row) => <Badge tone={row.state === "running" ? "plain" : "bad"}>{row.state}</Badge>],
+                  ["Protocol", (row) => row.protocol],
                   ["Channels", (row) => row.channels, "number"],
                   ["Since", (row) => asTime(row.connectedMs)],
                   ["Close", (row) => <CloseConnection name={row.name} />, "action"],
@@ -79,6 +83,24 @@ export function Queues() {
               />
             )}
           </Live>
+        </Card>
+      )}
+      {links.length > 0 && (
+        <Card title="AMQP 1.0 links">
+          <Table
+            label="Links"
+            empty="No matching links."
+            keyOf={(link) => link.key}
+            rows={links.filter((link) => matches(`${link.connection.client} ${link.address}`))}
+            columns={[
+              ["Address", (link) => visible(link.address) || <span className="muted">anonymous</span>, "prose"],
+              ["Role", (link) => link.role],
+              ["Client", (link) => visible(link.connection.client), "prose"],
+              ["Connection", (link) => link.connection.name.split(" ")[0]],
+              ["Credit", (link) => asCount(link.credit), "number"],
+              ["Unsettled", (link) => asCount(link.unsettled), "number"],
+            ]}
+          />
         </Card>
       )}
     </Page>

@@ -160,7 +160,7 @@ function Content({ title, base64, content }: { title: string; base64: string | n
     <section aria-label={title}>
       <div className="heading">
         <h3>
-          {title} {content && <Badge>Schema {content.schema}</Badge>}
+          {title} {content && <Badge>{content.schema === "AMQP 1.0" ? content.schema : `Schema ${content.schema}`}</Badge>}
         </h3>
         <div className="actions">
           <Toggles
