@@ -1,6 +1,12 @@
 using Patterns;
 using RabbitMQ.Client;
 
+if (args is ["amqp10", var url])
+{
+    await HelloAmqp10.RunAsync(url);
+    return 0;
+}
+
 var patterns = new Dictionary<string, Func<IConnection, Task>>(StringComparer.Ordinal)
 {
     ["hello"] = Hello.RunAsync,
@@ -12,7 +18,7 @@ var patterns = new Dictionary<string, Func<IConnection, Task>>(StringComparer.Or
 };
 if (args is not [var name, var address] || !patterns.TryGetValue(name, out var pattern))
 {
-    await Console.Error.WriteLineAsync($"Usage: Patterns {string.Join('|', patterns.Keys)} amqp://HOST:PORT");
+    await Console.Error.WriteLineAsync($"Usage: Patterns {string.Join('|', patterns.Keys)}|amqp10 amqp://HOST:PORT");
     return 2;
 }
 
