@@ -22,17 +22,69 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
         var pairs = await Task.WhenAll(Enumerable.Range(0, queueCount).Select(node => OpenAsync(node, node, node + 1)));
         using var stop = new CancellationTokenSource();
         var running = Task.WhenAll(pairs.Select(pair => Task.Run(() => StreamAsync(pair, bodyBytes, stop.Token))));
-        await Task.Delay(WarmUp);
-        var (before, cpuBefore, clock) = (Confirmed(), brokers.Sum(node => node.CpuSeconds), Stopwatch.StartNew());
-        await Task.Delay(Measured);
-        var (count, seconds, cpu) = (Confirmed() - before, clock.Elapsed.TotalSeconds, brokers.Sum(node => node.CpuSeconds) - cpuBefore);
-        var resident = brokers.ResidentMegabytes;
+        var figures = await SampleAsync(() => pairs.Sum(pair => pair.Publisher.ConfirmedCount));
         await stop.CancelAsync();
         await running;
         await Task.WhenAll(pairs.Select(pair => pair.EndAsync()));
-        return (count / seconds, cpu * 1e6 / count, resident);
+        return figures;
+    }
 
-        long Confirmed() => pairs.Sum(pair => pair.Publisher.ConfirmedCount);
+    /// <summary>The same for one queue, over AMQP 1.0.</summary>
+    public async Task<(double PerSecond, double CpuMicroseconds, double ResidentMegabytes)> StreamAmqp10Async(int bodyBytes)
+    {
+        using var admin = await brokers.ConnectAsync(0);
+        var (queue, message) = (AmqpShape.NewName(), Amqp10Socket.Message(bodyBytes));
+        await admin.DeclareAsync(queue, type);
+        using var sender = await Amqp10Socket.ConnectAsync(brokers.Ports[0], queue, receives: false);
+        using var receiver = await Amqp10Socket.ConnectAsync(brokers.Ports[1 % brokers.Ports.Length], queue, receives: true);
+        using var stop = new CancellationTokenSource();
+        var running = Task.WhenAll(Task.Run(SendAsync), Task.Run(ReceiveAsync));
+        var figures = await SampleAsync(() => sender.AcceptedCount);
+        await stop.CancelAsync();
+        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await admin.DeleteAsync(queue);
+        return running.Exception is { } failure ? throw failure : figures;
+
+        async Task SendAsync()
+        {
+            while (true)
+            {
+                while (
+                    sender.CanSend
+                    && sender.SentCount - sender.AcceptedCount < Window
+                    && sender.SentCount - receiver.ReceivedCount < LeadMax
+                )
+                    sender.Send(message);
+                await (
+                    sender.CanSend && sender.SentCount == sender.AcceptedCount
+                        ? Task.Delay(1, stop.Token)
+                        : sender.ExchangeAsync(stop.Token)
+                );
+            }
+        }
+
+        async Task ReceiveAsync()
+        {
+            while (true)
+            {
+                receiver.SetCredit(Window);
+                await receiver.ExchangeAsync(stop.Token);
+            }
+        }
+    }
+
+    /// <summary>Returns the resident megabytes of the first node with so many idle AMQP 1.0 connections, each with one link.</summary>
+    public async Task<double> IdleAmqp10Async(int count)
+    {
+        using var admin = await brokers.ConnectAsync(0);
+        var (queue, clients) = (AmqpShape.NewName(), new List<Amqp10Socket>());
+        await admin.DeclareAsync(queue, type);
+        while (clients.Count < count)
+            clients.Add(await Amqp10Socket.ConnectAsync(brokers.Ports[0], queue, receives: clients.Count % 2 == 0));
+        var megabytes = ProcessFigures.Of(brokers.ProcessIds[0]).ResidentMegabytes;
+        clients.ForEach(client => client.Dispose());
+        await admin.DeleteAsync(queue);
+        return megabytes;
     }
 
     /// <summary>One request at a time, to a server on the next node. The reply comes through an exclusive queue.</summary>
@@ -115,6 +167,15 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
         publisher.Publish(message, publisher.PublishedCount);
         await publisher.UntilAsync(() => publisher.ConfirmedCount == end);
         await consuming;
+    }
+
+    private async Task<(double, double, double)> SampleAsync(Func<long> confirmed)
+    {
+        await Task.Delay(WarmUp);
+        var (before, cpuBefore, clock) = (confirmed(), brokers.Sum(node => node.CpuSeconds), Stopwatch.StartNew());
+        await Task.Delay(Measured);
+        var (count, seconds, cpu) = (confirmed() - before, clock.Elapsed.TotalSeconds, brokers.Sum(node => node.CpuSeconds) - cpuBefore);
+        return (count / seconds, cpu * 1e6 / count, brokers.ResidentMegabytes);
     }
 
     private async Task<Pair> OpenAsync(int declaringNode, int publishingNode, int consumingNode)

@@ -64,6 +64,10 @@ internal static class AmqpSuite
         ];
         foreach (var (name, brokers, type) in Enumerable.Repeat(columns, rounds).SelectMany(round => round))
             await MeasureAsync(new(brokers, type), (row, value) => figures.Add((name, row, value)));
+        if (count == 1)
+            figures.Add(
+                (columns[0].Name, "10,000 idle AMQP 1.0 connections: MB", await new AmqpLoad(own, "quorum").IdleAmqp10Async(10_000))
+            );
         foreach (var (name, brokers, type) in columns.Where(column => count > 1 && column.Type == "quorum"))
             figures.Add((name, "deliveries again after a kill: s", await new AmqpLoad(brokers, type).FailOverAsync()));
 
@@ -78,9 +82,14 @@ internal static class AmqpSuite
 
     private static async Task MeasureAsync(AmqpLoad load, Action<string, double> note)
     {
-        foreach (var (name, queueCount, bodyBytes) in new[] { ("1 queue, 100 B", 1, 100), ("6 queues, 1 kB", 6, 1_000) })
+        (string, (double, double, double))[] streams =
+        [
+            ("1 queue, 100 B", await load.StreamAsync(1, 100)),
+            ("AMQP 1.0, 1 queue, 100 B", await load.StreamAmqp10Async(100)),
+            ("6 queues, 1 kB", await load.StreamAsync(6, 1_000)),
+        ];
+        foreach (var (name, (perSecond, cpuMicroseconds, residentMegabytes)) in streams)
         {
-            var (perSecond, cpuMicroseconds, residentMegabytes) = await load.StreamAsync(queueCount, bodyBytes);
             note($"{name}: confirmed a second", perSecond);
             note($"{name}: CPU µs a message", cpuMicroseconds);
             note($"{name}: MB a node", residentMegabytes);
