@@ -52,6 +52,12 @@ for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed
         return 1;
     }
 
+    if (seed % Amqp10CodecFuzzer.SeedsPerRun == 2 && new Amqp10CodecFuzzer(new(seed), source).Run() is { } codecFault)
+    {
+        Console.WriteLine($"FAULT of the AMQP 1.0 codec with --seed {seed}: {codecFault}");
+        return 1;
+    }
+
     var frame = source.Next(new Random(seed));
     var outcome = FrameCheck.Run(frame);
     decoded += outcome.IsDecoded ? 1 : 0;
@@ -66,7 +72,7 @@ for (var seed = options.Seed; clock.Elapsed.TotalSeconds < options.Seconds; seed
 
 Console.WriteLine(
     $"{frames} frames, {decoded} decoded, {frames - decoded} refused; {frames / LoginCheck.SeedsPerRun} hostile logins; "
-        + $"{frames / SchemaFuzzer.SeedsPerRun} damaged schemas; "
+        + $"{frames / SchemaFuzzer.SeedsPerRun} damaged schemas; {frames / Amqp10CodecFuzzer.SeedsPerRun} AMQP 1.0 messages; "
         + $"at most {dearest:F1} bytes allocated for a byte beyond {FrameCheck.AllocatedBytesFixedMax}"
 );
 return 0;

@@ -1,10 +1,21 @@
 using RabbitMQ.Client;
+using Lite = Amqp;
 using Table = System.Collections.Generic.Dictionary<string, object?>;
 
 namespace LogCluster.Testing.Tests;
 
 public sealed class AmqpTests
 {
+    [Fact]
+    public async Task The_AMQP_address_also_serves_AMQP_1_0()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var session = new Lite.Session(await Lite.Connection.Factory.CreateAsync(new Lite.Address($"{cluster.AmqpUri()}")));
+        await new Lite.SenderLink(session, "out", "orders").SendAsync(new("tea"));
+        Assert.Equal("tea", (await new Lite.ReceiverLink(session, "in", "orders").ReceiveAsync(Wait.DefaultTimeout)).Body);
+        await session.Connection.CloseAsync();
+    }
+
     [Fact]
     public async Task A_step_of_the_clock_skips_a_TTL_and_a_delay()
     {

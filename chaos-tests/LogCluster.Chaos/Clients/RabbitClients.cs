@@ -10,7 +10,7 @@ namespace LogCluster.Chaos.Clients;
 /// <summary>
 /// Durable queues, each with a publisher and a consumer of RabbitMQ.Client. They begin on every pair of nodes, and move to the next node
 /// when a connection ends. A consumer rejects some messages, and holds some until its connection ends.
-/// <see cref="LimitClients"/> run beside them.
+/// <see cref="LimitClients"/> run beside them. On a third of the queues the publisher uses AMQP 1.0, and on another third the consumer.
 /// </summary>
 internal sealed class RabbitClients(HistoryWriter history, RabbitConnections connections) : ITrialClients
 {
@@ -36,7 +36,11 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
         foreach (var index in Enumerable.Range(0, QueueCount))
         {
             clients._publishers.Add(clients.PublishAsync($"queue-{index}", index));
-            clients._consumers.Add(clients.RepeatAsync($"queue-{index}", index / Cluster.Size, clients.ConsumeAsync));
+            clients._consumers.Add(
+                clients.RepeatAsync($"queue-{index}", index / Cluster.Size, visit =>
+                    clients.ConsumeAsync(visit, usesAmqp10: index % 3 == 2)
+                )
+            );
         }
 
         await Wait.IsReachedAsync(
@@ -66,13 +70,16 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
         var next = 0;
         return RepeatAsync(queue, firstNode, async visit =>
         {
+            using var link = firstNode % 3 == 1 ? await Amqp10Queue.OpenAsync(visit.Connection, queue) : null;
             for (var isLast = false; !isLast; await RealTime.PassAsync(PaceMs))
             {
                 isLast = _isStopping || connections.IsStopped;
                 var (numbers, startMs) = (Enumerable.Range(next, BatchMessages).ToList(), HistoryWriter.NowMs);
                 next += BatchMessages;
                 await Task.WhenAll(
-                        numbers.Select(number => visit.Channel.BasicPublishAsync("", queue, BitConverter.GetBytes(number)).AsTask())
+                        numbers.Select(number =>
+                            link?.SendAsync(number) ?? visit.Channel.BasicPublishAsync("", queue, BitConverter.GetBytes(number)).AsTask()
+                        )
                     )
                     .WaitAsync(Wait.DefaultTimeout);
                 history.Add(new AmqpConfirmed(queue, numbers[0], numbers.Count, HistoryWriter.NowMs - startMs));
@@ -83,11 +90,9 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
         });
     }
 
-    private async Task<bool> ConsumeAsync(Visit visit)
+    /// <summary>Starts an AMQP 0-9-1 consumer, and returns a function that polls its deliveries.</summary>
+    private static async Task<Func<AmqpDelivery?>> SubscribeAsync(IChannel channel, string queue)
     {
-        var (queue, connection, channel) = visit;
-        // Order holds for one consumer, so the queue must have noticed the end of the former.
-        await Wait.UntilAsync(async () => await channel.ConsumerCountAsync(queue) == 0);
         var arrivals = Channel.CreateUnbounded<AmqpDelivery>();
         var consumer = new AsyncEventingBasicConsumer(channel);
         consumer.ReceivedAsync += (_, got) =>
@@ -99,10 +104,25 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
                 .AsTask();
         await channel.BasicQosAsync(0, 2 * MessagesPerConnection / HeldEvery, global: false);
         await channel.BasicConsumeAsync(queue, autoAck: false, consumer);
+        return () => arrivals.Reader.TryRead(out var got) ? got : null;
+    }
+
+    private async Task<bool> ConsumeAsync(Visit visit, bool usesAmqp10)
+    {
+        var (queue, connection, channel) = visit;
+
+        // Order holds for one consumer, so the queue must have noticed the end of the former.
+        await Wait.UntilAsync(async () => await channel.ConsumerCountAsync(queue) == 0);
+        using var link = usesAmqp10 ? await Amqp10Queue.OpenAsync(connection, queue) : null;
+        var poll = link is null ? await SubscribeAsync(channel, queue) : link.Poll;
         var holds = !_isStopping;
-        for (var count = 0; count < MessagesPerConnection && channel.IsOpen && !connections.IsStopped && !(holds && _isStopping); )
+        for (
+            var count = 0;
+            count < MessagesPerConnection && (link?.IsOpen ?? channel.IsOpen) && !connections.IsStopped && !(holds && _isStopping);
+
+        )
         {
-            if (!arrivals.Reader.TryRead(out var got))
+            if (poll() is not { } got)
             {
                 await RealTime.PassAsync(PaceMs);
                 continue;
@@ -113,12 +133,15 @@ internal sealed class RabbitClients(HistoryWriter history, RabbitConnections con
             if (!settles)
                 continue;
             _isSettled[(queue, (int)got.Number)] = true;
-            if (got.Number % RejectedEvery == 0)
+            if (link is not null)
+                link.Settle(got, rejects: got.Number % RejectedEvery == 0);
+            else if (got.Number % RejectedEvery == 0)
                 await channel.BasicRejectAsync((ulong)got.Tag, requeue: false);
             else
                 await channel.BasicAckAsync((ulong)got.Tag, multiple: false);
         }
 
+        await (link?.DetachAsync() ?? Task.CompletedTask);
         return false;
     }
 

@@ -9,7 +9,7 @@ namespace LogCluster.Chaos.Scenarios;
 internal class Amqp : Scenario
 {
     public override string Summary =>
-        "RabbitMQ's client uses durable queues, some with limits, and delays, while nodes stand still, are killed and are stopped.";
+        "AMQP 0-9-1 and 1.0 clients use durable queues, some with limits, and delays, while nodes are paused, killed and stopped.";
 
     public override string[] Settings => [$"amqp.listeners=PLAINTEXT://{Node.AddressMark}:{Node.AmqpPort}"];
 

@@ -1,6 +1,9 @@
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.Simulation.Amqp;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
 namespace LogCluster.Broker.Tests.Backups;
@@ -46,6 +49,25 @@ public sealed class QueueRestoreTests
             await channel.DeclareAsync("jobs", new() { [argument] = value, ["x-message-ttl"] = 5_000 });
             Assert.True(await channel.PublishAsync("amq.fanout", "", "new"));
             Assert.Equal(["held", "waiting", "new"], await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void A_restored_AMQP_1_0_message_is_unchanged_and_its_queue_still_dead_letters()
+    {
+        using var cluster = WithBackup(1);
+        var bare = Amqp10Client.Message("job", Amqp10Client.Composite(Descriptor.Properties, new string('i', 300)));
+        cluster.RunAmqp(1, async channel =>
+        {
+            var client = await cluster.OpenAmqp10Async(1);
+            await (await client.SenderAsync("jobs")).SendAsync(bare);
+            await cluster.BackUpAsync();
+            await channel.CallAsync("queue.delete", "jobs");
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            await cluster.RestoreAsync(Jobs());
+            var worker = await client.ReceiverAsync("/queues/jobs");
+            worker.Settle(await worker.NextAsync(), Descriptor.Rejected);
+            Assert.Equal(bare, (await (await client.ReceiverAsync("jobs.DLQ")).NextAsync()).Bare);
         });
     }
 

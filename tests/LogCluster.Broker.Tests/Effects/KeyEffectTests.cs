@@ -123,6 +123,7 @@ public sealed class KeyEffectTests
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),
         ("LogCluster.Broker.Tests/Amqp/PermissionTests.cs", ["amqp.virtual.host.notes"]),
         ("LogCluster.Broker.Tests/Amqp/QuorumQueueTests.cs", ["amqp.quorum.queue.behavior", "amqp.quorum.virtual.hosts"]),
+        ("LogCluster.Broker.Tests/Amqp10/AddressTests.cs", ["amqp.auto.create.queues.enable"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpKeyTests.cs", ["amqp.server.product", "amqp.server.version"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpAdministrationTests.cs", ["amqp.queue.id"]),
         ("LogCluster.Server.Tests/Authentication/SaslTests.cs", ["connections.max.reauth.ms"]),

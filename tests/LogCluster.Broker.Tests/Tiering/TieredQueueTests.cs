@@ -2,12 +2,15 @@ using System.Text;
 using LogCluster.Amqp.Management;
 using LogCluster.AmqpComparison.Wire;
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Buckets;
 using LogCluster.Simulation.Queues;
 using LogCluster.Storage;
@@ -68,6 +71,26 @@ public sealed class TieredQueueTests : IDisposable
         got.AddRange(Work(worker, 11, Count));
         Assert.Equal(ValuesOf(0, Count).Select(value => $"{value}#1"), got);
         Assert.Equal(0, _node.Meters.Read("logcluster.queue.lost", Worker.Group));
+    }
+
+    [Fact]
+    public void An_AMQP_1_0_message_returns_from_the_bucket_unchanged()
+    {
+        var bare = Amqp10Client.Message("job", Amqp10Client.Composite(Descriptor.Properties, new string('i', 300)));
+        FillQueue();
+        _node.Broker.RunAmqp(async channel =>
+        {
+            await channel.CallAsync("queue.purge", Queue);
+            await (await (await _node.Broker.OpenAmqp10Async()).SenderAsync(Queue)).SendAsync(bare);
+        });
+        _node.Wait(ColdSeconds);
+        Assert.Equal(Count + 1, LogOf(QueueTopic).LocalStartOffset);
+        _node.Broker.Run(async () =>
+        {
+            var worker = await (await _node.Broker.OpenAmqp10Async()).ReceiverAsync(Queue, credit: 0);
+            await worker.FlowAsync(2, drains: true);
+            Assert.Equal(bare, Assert.Single(worker.Deliveries).Bare);
+        });
     }
 
     [Fact]

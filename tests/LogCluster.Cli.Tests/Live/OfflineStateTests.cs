@@ -51,6 +51,7 @@ public sealed class OfflineStateTests
         ["queues list", Readers, Workers, NoQueue],
         [$"queues describe {Workers}", "cannot be judged: its state", NoQueue],
         ["queues connections"],
+        ["queues links"],
         ["txn list", Copier, NoTransactions],
         [$"txn describe {Copier}", "orders"],
         ["txn find-hanging", "some partitions have no leader"],

@@ -1,6 +1,8 @@
+using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using RabbitMQ.Client;
 using RabbitMQ.Client.Exceptions;
+using Lite = Amqp;
 
 namespace LogCluster.Interop.Amqp;
 
@@ -37,6 +39,9 @@ public sealed class SecuredAmqpTests : IDisposable
         await publisher.PublishAsync("orders", "allowed");
         await reader.ReceiveUntilAsync("allowed");
         await AssertRefusedAsync(intruder, () => intruder.DeclareAsync("salaries"));
+        var factory = new Lite.ConnectionFactory { SSL = { RemoteCertificateValidationCallback = IsTrusted } };
+        var secured = await factory.CreateAsync(new Lite.Address("127.0.0.1", _port + 3, SecurityFiles.User, SecurityFiles.Password));
+        var link = new Lite.SenderLink(new(secured), "idle", "orders");
 
         await files.LogctlAsync(brokers, "acls", "add", SecurityFiles.User, "read", "topic/orders", "--deny");
         await publisher.PublishAsync("orders", "secret");
@@ -45,6 +50,10 @@ public sealed class SecuredAmqpTests : IDisposable
 
         await files.LogctlAsync(brokers, "acls", "delete", SecurityFiles.User, "all", "topic/orders");
         await AssertRefusedAsync(publisher, () => publisher.PublishAsync("orders", "refused"));
+        await Wait.UntilAsync(() => link.IsClosed);
+        Assert.Equal("amqp:unauthorized-access", $"{link.Error.Condition}");
+        await files.LogctlAsync(brokers, "users", "delete", SecurityFiles.User, "--execute");
+        await Wait.UntilAsync(() => secured.IsClosed);
     }
 
     [Fact]
@@ -65,6 +74,27 @@ public sealed class SecuredAmqpTests : IDisposable
         await client.Channel.BasicPublishAsync("", "mine", mandatory: true, new BasicProperties { UserId = "alice" }, "signed"u8.ToArray());
         Assert.Equal("signed", await client.GetAsync("mine"));
 
+        var session = new Lite.Session(
+            await Lite.Connection.Factory.CreateAsync(new Lite.Address($"amqp://any:{issuer.Token()}@127.0.0.1:{_port + 3}"))
+        );
+        var (responses, requests) = (
+            new Lite.ReceiverLink(session, "pair", "/management"),
+            new Lite.SenderLink(session, "pair", "/management")
+        );
+        Refresh(issuer.Token());
+        Assert.Equal("204", (await responses.ReceiveAsync(Wait.DefaultTimeout)).Properties.Subject);
+        Refresh(issuer.Token(algorithm: "none"));
+        await Wait.UntilAsync(() => session.Connection.IsClosed);
+
+        void Refresh(string token) =>
+            requests.Send(
+                new(token)
+                {
+                    Properties = new() { Subject = "PUT", To = "/auth/tokens" },
+                },
+                null,
+                null
+            );
         Task<AmqpClient> ShowAsync(string token) => AmqpClient.ConnectAsync($"amqp://any:{token}@127.0.0.1:{_port + 3}");
     }
 
@@ -77,15 +107,14 @@ public sealed class SecuredAmqpTests : IDisposable
     }
 
     private Task<AmqpClient> ConnectAsync(string user = SecurityFiles.User, string password = SecurityFiles.Password) =>
-        AmqpClient.ConnectAsync($"amqps://{user}:{password}@127.0.0.1:{_port + 3}", factory => factory.Ssl.CertificateValidationCallback = (
-                _,
-                certificate,
-                chain,
-                _
-            ) =>
-            {
-                chain!.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-                chain.ChainPolicy.CustomTrustStore.ImportFromPemFile(Path.Combine(_directory, "ca.pem"));
-                return chain.Build((X509Certificate2)certificate!);
-            });
+        AmqpClient.ConnectAsync($"amqps://{user}:{password}@127.0.0.1:{_port + 3}", factory =>
+            factory.Ssl.CertificateValidationCallback = IsTrusted
+        );
+
+    private bool IsTrusted(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+    {
+        chain!.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
+        chain.ChainPolicy.CustomTrustStore.ImportFromPemFile(Path.Combine(_directory, "ca.pem"));
+        return chain.Build((X509Certificate2)certificate!);
+    }
 }

@@ -39,6 +39,8 @@ public sealed class ReferencePageTests
                 "amqp.forwarded",
                 "amqp.dropped",
                 "amqp.dropped.replies",
+                "amqp.links",
+                "amqp.dropped.annotations",
             ]
         ),
         ("api", ["request.duration", "request.size", "response.size"]),

@@ -1,3 +1,4 @@
+using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -15,19 +16,42 @@ internal abstract class AmqpActor(ClusterWorkload workload, string name) : Retry
 
     /// <summary>False if a fault has ended the connection. No fault excuses a refusal that blames the client.</summary>
     /// <param name="nodeId">Null for any node.</param>
-    protected async Task<bool> TryAsync(Func<AmqpChannel, Task> work, int? nodeId = null)
+    protected Task<bool> TryAsync(Func<AmqpChannel, Task> work, int? nodeId = null) => TryOnSocketAsync(nodeId, async socket =>
+        {
+            using var client = new AmqpClient(socket, Time);
+            await client.LogInAsync(new(HeartbeatSeconds: 10));
+            await work(await client.OpenAsync());
+        });
+
+    /// <summary>The same for AMQP 1.0. No fault excuses a detach, because clients restore only connections.</summary>
+    protected Task<bool> TryAmqp10Async(Func<Amqp10Client, Task> work) => TryOnSocketAsync(nodeId: null, async socket =>
+        {
+            using var client = new Amqp10Client(socket, Time);
+            await work(await client.OpenAsync(new(HeartbeatSeconds: 10)));
+        });
+
+    private async Task<bool> TryOnSocketAsync(int? nodeId, Func<IFrameChannel, Task> work)
     {
         try
         {
             var node = ClusterNodes.NameOf(nodeId ?? AnyNode());
-            using var client = new AmqpClient(await Network.ConnectAsync(new(node, AmqpClient.Port), CancellationToken.None), Time);
-            await client.LogInAsync(new(HeartbeatSeconds: 10));
+            var socket = await Network.ConnectAsync(new(node, AmqpClient.Port), CancellationToken.None);
             World.Trace($"{Name}: connected to {node}");
-            await work(await client.OpenAsync());
+            await work(socket);
             return true;
         }
         catch (IOException e)
-            when (e is not AmqpClosedException { Code: not ((int)ReplyCode.ConnectionForced or (int)ReplyCode.InternalError) })
+            when (e
+                    is not AmqpClosedException { Code: not ((int)ReplyCode.ConnectionForced or (int)ReplyCode.InternalError) }
+                        and (
+                            not Amqp10ClosedException
+                            or Amqp10ClosedException
+                            {
+                                Scope: Descriptor.Close,
+                                Condition: "amqp:connection:forced" or "amqp:internal-error"
+                            }
+                        )
+            )
         {
             World.Trace($"{Name}: {e.Message}");
             await Delay(Random.Next(50, 500));

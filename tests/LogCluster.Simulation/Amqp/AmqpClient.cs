@@ -65,13 +65,15 @@ internal sealed class AmqpClient : IDisposable
     }
 
     /// <summary>Sends whole frames. The simulated network never makes a sender wait.</summary>
-    public void Send(byte[] frames)
+    public void Send(byte[] frames) => Send(_socket, frames);
+
+    public static void Send(IFrameChannel socket, ReadOnlySpan<byte> frames)
     {
-        if (_socket.HasPeerClosed)
+        if (socket.HasPeerClosed)
             return;
         var writer = new WireWriter(frames.Length);
         writer.WriteRaw(frames);
-        _ = _socket.SendAsync(writer).AsTask();
+        _ = socket.SendAsync(writer).AsTask();
     }
 
     public void Dispose() => _socket.Dispose();

@@ -40,11 +40,10 @@ internal sealed class AmqpLedger(SimulatedWorld world, string queue)
     public void OnConfirmed(string body) => _confirmed.Add(body);
 
     /// <param name="openedAt">When the channel that got it was opened.</param>
-    public void OnDelivered(Method delivery, TimeSpan openedAt)
+    public void OnDelivered(string body, bool isRedelivered, TimeSpan openedAt)
     {
-        var body = delivery["body"];
         DeliveryCount++;
-        if (!delivery.Has("redelivered") && !_deliveredAsNew.Add(body))
+        if (!isRedelivered && !_deliveredAsNew.Add(body))
             throw Fail(body, "came twice without the flag redelivered");
         if (_delivered.Add(body) && IsOrdered)
             CheckOrder(body, _lastDelivered, "was delivered after a later one");

@@ -10,7 +10,8 @@ namespace LogCluster.Simulation.Amqp;
 
 /// <summary>
 /// Runs AMQP clients on all nodes under faults and moves: publishers, competing workers, a single active consumer, and a program that
-/// declares and binds. At the end all queues are deleted, and nothing of them may be left.
+/// declares and binds. At the end all queues are deleted, and nothing of them may be left. Half of the seeds mix AMQP 1.0 and
+/// AMQP 0-9-1 on the same queues.
 /// </summary>
 public static class AmqpScenario
 {
@@ -51,7 +52,7 @@ public static class AmqpScenario
         };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
-            MessageScenario.Run(workload, new Application(workload, ordered, work, trims))
+            MessageScenario.Run(workload, new Application(workload, ordered, work, trims, mixesVersions: seed % 4 >= 2))
         );
         return new(seed, violation, world.TraceHash, world.EventCount, work.ConfirmedCount, work.DeliveryCount, world.TraceLines);
     }
@@ -61,7 +62,8 @@ public static class AmqpScenario
         public override long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => arrivedMs;
     }
 
-    private sealed class Application(ClusterWorkload workload, AmqpLedger ordered, AmqpLedger work, bool trims) : AmqpApplication(workload)
+    private sealed class Application(ClusterWorkload workload, AmqpLedger ordered, AmqpLedger work, bool trims, bool mixesVersions)
+        : AmqpApplication(workload)
     {
         private List<AmqpLedger> Ledgers => [ordered, work];
 
@@ -72,12 +74,17 @@ public static class AmqpScenario
             Task[] publishing =
             [
                 declarer.Start(),
-                .. Enumerable.Range(0, 2).Select(id => new AmqpPublisher(Shared, Ledgers, $"pub{id}").Start()),
+                .. Enumerable
+                    .Range(0, 2)
+                    .Select(id => new AmqpPublisher(Shared, Ledgers, $"pub{id}") { UsesAmqp10 = mixesVersions && id == 0 }.Start()),
             ];
             Task[] consuming =
             [
                 .. new[] { ordered, work, work, work }.Select(
-                    (ledger, id) => new AmqpWorker(Shared, ledger, $"{ledger.Queue}{id}").Start()
+                    (ledger, id) =>
+                        mixesVersions && id < 2
+                            ? new Amqp10Worker(Shared, ledger, $"{ledger.Queue}{id}").Start()
+                            : new AmqpWorker(Shared, ledger, $"{ledger.Queue}{id}").Start()
                 ),
             ];
             await MoveAsync(work.Weather);

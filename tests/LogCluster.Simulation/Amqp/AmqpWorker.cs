@@ -46,7 +46,7 @@ internal sealed class AmqpWorker(ClusterWorkload workload, AmqpLedger ledger, st
         World.Trace($"{Name}: {delivery}");
         if (!delivery.HasContent)
             throw World.Fail($"{Name} got {delivery} from a durable queue");
-        ledger.OnDelivered(delivery, openedAt);
+        ledger.OnDelivered(delivery["body"], delivery.Has("redelivered"), openedAt);
         await Delay(Shared.IsEnding ? 0 : Random.Next(ledger.IsOrdered ? 100 : 400));
         if (channel.End is { } end)
             throw end;

@@ -1,0 +1,98 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol.Amqp;
+using LogCluster.Simulation.Amqp;
+using static LogCluster.Simulation.Amqp.Amqp10Client;
+
+namespace LogCluster.Broker.Tests.Amqp10;
+
+public sealed class AuthorizationTests : RabbitUserFixture
+{
+    private Amqp10Client _client = null!;
+
+    [Fact]
+    public void A_connection_requires_credentials_a_virtual_host_permission_and_a_finalized_upgrade()
+    {
+        Connect(All);
+        Node.Broker.Run(async () =>
+        {
+            Assert.Equal("SaslOutcome 1", await Node.Broker.OpenAmqp10Async(new("shop", "wrong")).ErrorAsync());
+            Assert.Equal("Close amqp:not-allowed", await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank:old")).ErrorAsync());
+        });
+        Expect(204, "admin", "DELETE users/shop");
+        Assert.Equal(ErrorCode.None, SetLevel(1, isDowngrade: true));
+        Node.Broker.Run(async () =>
+        {
+            var opening = Node.Broker.OpenAmqp10Async(new("admin", "p"));
+            Assert.Equal("Close amqp:not-allowed", await opening.ErrorAsync());
+            Assert.Contains("cluster finalize", opening.Exception!.Message);
+        });
+    }
+
+    [Fact]
+    public void Revoking_a_permission_detaches_idle_links_and_rejects_anonymous_messages()
+    {
+        Connect(All);
+        Amqp10Link[] links = [];
+        Node.Broker.Run(async () =>
+            links = [await _client.SenderAsync("jobs"), await _client.ReceiverAsync("jobs"), await _client.SenderAsync(null)]
+        );
+        Assert.Equal(3, Call("admin", "GET connections").Json![0]!["links"]!.AsArray().Count);
+        Expect(204, "admin", "PUT permissions/bank/shop", """{"configure":"","write":"^amq.direct$","read":"^other$"}""");
+        Node.Broker.Run(async () =>
+        {
+            Assert.Equal("Detach amqp:unauthorized-access", await links[0].ErrorAsync());
+            Assert.Equal("Detach amqp:unauthorized-access", await links[1].ErrorAsync());
+            Assert.Equal("Detach amqp:unauthorized-access", await _client.ReceiverAsync("other").ErrorAsync());
+            Assert.Equal(Descriptor.Rejected, await links[2].SendAsync("job", Composite(Descriptor.Properties, null, null, "jobs")));
+            Assert.Equal(
+                Descriptor.Released,
+                await links[2].SendAsync("job", Composite(Descriptor.Properties, null, null, "/exchanges/amq.direct"))
+            );
+        });
+    }
+
+    [Fact]
+    public void A_poison_message_waits_until_its_dead_letter_queue_may_be_created()
+    {
+        Connect("""{"configure":"^jobs$","write":".*","read":".*"}""");
+        Node.Broker.Run(async () =>
+        {
+            await (await _client.SenderAsync("jobs")).SendAsync("poison");
+            var worker = await _client.ReceiverAsync("jobs");
+            worker.Settle(await worker.NextAsync(), Descriptor.Rejected);
+            Assert.Null(await worker.NextAsync(TimeSpan.FromSeconds(30)));
+        });
+        Expect(404, "admin", "GET queues/bank/jobs.DLQ");
+        Expect(204, "admin", "PUT permissions/bank/shop", All);
+        Node.Broker.Run(async () =>
+        {
+            await Node.Broker.Delay(TimeSpan.FromSeconds(15));
+            Assert.Equal("poison", (await (await _client.ReceiverAsync("/queues/jobs.DLQ")).NextAsync()).Body);
+        });
+    }
+
+    [Fact]
+    public void A_publish_quota_slows_the_sender_but_not_the_receiver()
+    {
+        Connect(All);
+        Node.Call(AclRequests.QuotaOfUser("shop", "producer_byte_rate", 1_000), version: 1);
+        Node.Broker.Run(async () =>
+        {
+            var (sender, receiver) = (await _client.SenderAsync("jobs"), await _client.ReceiverAsync("jobs", credit: 0));
+            var sending = Task.WhenAll(Enumerable.Range(0, 12).Select(_ => sender.SendAsync(new string('x', 5_000))));
+            await Node.Broker.Delay(TimeSpan.FromSeconds(20));
+            await receiver.FlowAsync(20, drains: true);
+            Assert.InRange(receiver.Deliveries.Count, 3, 9);
+            await sending;
+        });
+    }
+
+    private void Connect(string permission)
+    {
+        Expect(201, "admin", "PUT users/shop", Password);
+        Expect(201, "admin", "PUT permissions/bank/shop", permission);
+        Node.Broker.Run(async () => _client = await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank")));
+    }
+}

@@ -1,0 +1,181 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Protocol.Amqp;
+using static LogCluster.Simulation.Amqp.Amqp10Client;
+
+namespace LogCluster.Broker.Tests.Amqp10;
+
+public sealed class OutcomeTests
+{
+    [Fact]
+    public void Only_failures_and_lost_connections_raise_the_delivery_count() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                await (await client.SenderAsync("jobs")).SendAsync("job");
+                List<long?> counts = [];
+                foreach (var ending in new[] { "release", "modify", "detach", "close", "fail", "drop", "close" })
+                {
+                    var worker = await broker.OpenAmqp10Async();
+                    var link = await worker.ReceiverAsync("jobs", credit: 1);
+                    var delivery = await link.NextAsync();
+                    Assert.Equal(counts.Count > 0, delivery.IsRedelivered);
+                    counts.Add(delivery.FailureCount);
+                    if (ending == "drop")
+                        worker.Dispose();
+                    else if (ending is "detach" or "close")
+                        await (ending == "close" ? worker.CloseAsync() : link.DetachAsync());
+                    else
+                        link.Settle(delivery, ending == "release" ? Descriptor.Released : Descriptor.Modified, ending == "fail");
+                }
+
+                Assert.Equal([0, 0, 0, 0, 0, 1, 2], counts);
+            }
+        );
+
+    [Fact]
+    public void Poison_messages_but_no_expired_ones_reach_a_dead_letter_queue_that_discards_nothing() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var sender = await client.SenderAsync("jobs");
+                var expiryMs = broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds() + 500;
+                await sender.SendAsync(
+                    "expired",
+                    Composite(Descriptor.Header, true, null, 600_000),
+                    Composite(Descriptor.Properties, [.. new object?[8], expiryMs])
+                );
+                await sender.SendAsync("poison", Composite(Descriptor.Header, true, null, 10_000));
+                await broker.Delay(Amqp10Nodes.Moment);
+                var worker = await client.ReceiverAsync("jobs");
+                for (var i = 0; i < 10; i++)
+                    worker.Settle(await worker.NextAsync(), Descriptor.Modified, true);
+                Assert.Null(await worker.NextAsync(TimeSpan.FromSeconds(20)));
+                Assert.Equal(1, await channel.CountAsync("jobs.DLQ"));
+                var inspector = await client.ReceiverAsync("jobs.DLQ");
+                for (var i = 0; i < 25; i++)
+                {
+                    var letter = await inspector.NextAsync();
+                    Assert.Equal(
+                        ("poison", "delivery_limit"),
+                        (letter.Body, letter.Sections.Annotations["x-opt-deaths"][0]["reason"].Text)
+                    );
+                    inspector.Settle(letter, Descriptor.Rejected);
+                }
+            }
+        );
+
+    [Fact]
+    public void Annotations_survive_a_restart_and_reach_the_dead_letter()
+    {
+        using var broker = AmqpNodes.One();
+        broker.Run(async () =>
+        {
+            var client = await broker.OpenAmqp10Async();
+            await (await client.SenderAsync("jobs")).SendAsync("job");
+            var worker = await client.ReceiverAsync("jobs", credit: 1);
+            worker.Settle(
+                await worker.NextAsync(),
+                Descriptor.Modified,
+                false,
+                false,
+                new Table
+                {
+                    ["x-opt-a"] = 1,
+                    ["x-opt-b"] = 1,
+                    ["x-cc"] = "other",
+                }
+            );
+            await client.CloseAsync();
+        });
+        broker.Kill();
+        broker.Start();
+        broker.Run(async () =>
+        {
+            var client = await broker.OpenAmqp10Async();
+            var worker = await client.ReceiverAsync("jobs");
+            var again = await worker.NextAsync();
+            Assert.Equal(1, again.Sections.Annotations["x-opt-a"].Number);
+            worker.Settle(again, Descriptor.Modified, true, true, new Table { ["x-opt-b"] = 2 });
+            var annotations = (await (await client.ReceiverAsync("jobs.DLQ")).NextAsync()).Sections.Annotations;
+            Assert.Equal((1, 2, true), (annotations["x-opt-a"].Number, annotations["x-opt-b"].Number, annotations["x-cc"].IsNull));
+        });
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("005375a000")]
+    [InlineData("005375b000000001ff")]
+    [InlineData("005375a00101005375a00102")]
+    [InlineData("0053764500537645")]
+    [InlineData("00800000000000000077a1026869005378c10502a3017841")]
+    [InlineData("00a310616d71703a646174613a62696e617279a00107")]
+    [InlineData("005377c10502a1016b40005378c10100")]
+    public void The_bare_message_is_unchanged_after_dead_lettering(string body) =>
+        Amqp10Nodes.Run(
+            async (_, client, _) =>
+            {
+                var properties = Described(
+                    Descriptor.ApplicationProperties,
+                    new Table
+                    {
+                        [new('n', 300)] = 1,
+                        ["CC"] = "a",
+                        ["BCC"] = "b",
+                    }
+                );
+                byte[] bare =
+                [
+                    .. Composite(Descriptor.Properties, new string('i', 300)).Encoded.Span,
+                    .. properties.Encoded.Span,
+                    .. Convert.FromHexString(body),
+                ];
+                Assert.Equal(Descriptor.Accepted, (await (await client.SenderAsync("jobs")).SendAsync(bare)).Descriptor);
+                foreach (var queue in new[] { "jobs", "jobs.DLQ" })
+                {
+                    var link = await client.ReceiverAsync(queue);
+                    var delivery = await link.NextAsync();
+                    Assert.Equal(bare, delivery.Bare);
+                    link.Settle(delivery, Descriptor.Rejected);
+                }
+            }
+        );
+
+    [Fact]
+    public void A_full_queue_or_a_foreign_user_id_rejects_only_the_message() =>
+        Amqp10Nodes.Run(
+            async (_, client, channel) =>
+            {
+                var link = await client.SenderAsync(
+                    await channel.DeclareAsync("jobs", new() { ["x-max-length"] = 1, ["x-overflow"] = "reject-publish" })
+                );
+                Assert.Equal(
+                    Descriptor.Rejected,
+                    await link.SendAsync("forged", Composite(Descriptor.Properties, null, "boss"u8.ToArray()))
+                );
+                Assert.Equal(Descriptor.Accepted, await link.SendAsync("own", Composite(Descriptor.Properties, null, "guest"u8.ToArray())));
+                Assert.Equal("amqp:resource-limit-exceeded", (await link.SendAsync(Message("surplus")))[0][0].Text);
+            }
+        );
+
+    [Fact]
+    public void Headers_delays_and_priorities_apply_to_its_messages() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var receiver = await client.ReceiverAsync("jobs", credit: 0);
+                await channel.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "headers" });
+                await channel.BindAsync("jobs", "later", arguments: new() { ["size"] = 3 });
+                var (sender, matching) = (
+                    await client.SenderAsync("/exchanges/later"),
+                    Described(Descriptor.ApplicationProperties, new Table { ["size"] = 3 })
+                );
+                await sender.SendAsync("delayed", Described(Descriptor.MessageAnnotations, new Table { ["x-delay"] = 1_000 }), matching);
+                await sender.SendAsync("ordinary", matching);
+                await sender.SendAsync("urgent", Composite(Descriptor.Header, true, 9), matching);
+                Assert.Equal(Descriptor.Released, await sender.SendAsync("unmatched"));
+                await broker.Delay(Amqp10Nodes.Moment);
+                await receiver.FlowAsync(10, drains: true);
+                Assert.Equal(["urgent", "ordinary", "delayed"], receiver.Deliveries.Select(delivery => delivery.Body));
+            }
+        );
+}

@@ -1,0 +1,179 @@
+using System.Text;
+using Amqp;
+using Amqp.Framing;
+using Amqp.Types;
+using Confluent.Kafka;
+
+namespace LogCluster.Interop.Tests.Amqp;
+
+/// <summary>Stock AMQP 1.0 clients, beside AMQP 0-9-1 and Kafka clients.</summary>
+public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixture>
+{
+    private static readonly string Examples = Path.Combine(Repository.Root, "docs/examples/amqp10");
+
+    [Fact]
+    [Trait("Category", "Smoke")]
+    public Task The_CSharp_example_runs() => RunExampleAsync(Executables.Built("Patterns"), "amqp10");
+
+    [Fact]
+    public Task The_Python_example_runs() => RunExampleAsync("/usr/bin/python3", $"{Examples}/hello.py");
+
+    [Fact]
+    public Task The_JavaScript_example_runs() =>
+        RunExampleAsync("env", $"NODE_PATH={Repository.Clients}/node_modules", "node", $"{Examples}/hello.cjs");
+
+    [JmsFact]
+    public Task The_Java_example_runs() => RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Hello.java");
+
+    [Fact]
+    public async Task A_backlog_of_large_messages_passes_Proton_a_restart_and_rhea()
+    {
+        const string Count = "200";
+        await using var own = await AmqpNodes.StartAsync(1);
+        await ProtonAsync("scans", "send");
+        await own.Nodes[0].KillAsync();
+        await own.Nodes[0].StartAgainAsync();
+        await new Tool("node", $"{Repository.Clients}/rhea-relay.cjs", $"{own.AmqpPorts[0]}", "scans", "archive", Count).RunAsync();
+        await ProtonAsync("archive", "receive");
+
+        Task ProtonAsync(string queue, string role) =>
+            new Tool(
+                "/usr/bin/python3",
+                $"{Repository.Clients}/proton-backlog.py",
+                $"amqp://127.0.0.1:{own.AmqpPorts[0]}",
+                queue,
+                role,
+                Count
+            ).RunAsync();
+    }
+
+    [Fact]
+    public async Task Properties_convert_to_the_older_protocol_and_back()
+    {
+        await using var old = await AmqpClient.ConnectAsync(node.Uri);
+        var session = await ConnectAsync();
+        using var sent = new Message
+        {
+            BodySection = new Data { Binary = [1, 2] },
+            Header = new()
+            {
+                Durable = true,
+                Priority = 7,
+                Ttl = 600_000,
+            },
+            Properties = new()
+            {
+                CorrelationId = "c",
+                ReplyTo = "/queues/a%2Fb",
+                ContentType = "x/y",
+                GroupId = "g",
+                CreationTime = DateTime.UnixEpoch.AddDays(1),
+            },
+            ApplicationProperties = new()
+            {
+                ["n"] = -7,
+                ["u"] = 8u,
+                ["d"] = 0.5,
+                ["s"] = "é",
+                ["f"] = true,
+            },
+            MessageAnnotations = new() { [new Symbol("x-trace")] = 9L },
+        };
+        sent.Properties.SetMessageId(Guid.NewGuid());
+        await new SenderLink(session, "out", "converted").SendAsync(sent);
+        var got = (await old.Channel.BasicGetAsync("converted", autoAck: true))!.BasicProperties;
+        Assert.Equal(
+            ($"urn:uuid:{sent.Properties.GetMessageId()}", "a/b", "600000", true),
+            (got.MessageId, got.ReplyTo, got.Expiration, got.Persistent)
+        );
+
+        await old.PublishAsync("converted", "body", properties: new(got));
+        using var back = await new ReceiverLink(session, "in", "converted").ReceiveAsync(Wait.DefaultTimeout);
+        Assert.Equal(Describe(sent), Describe(back));
+        Assert.Equal("body"u8.ToArray(), back.Body);
+        await session.Connection.CloseAsync();
+
+        static object[] Describe(Message m) =>
+            [
+                m.Header.Priority,
+                m.Header.Ttl,
+                m.Properties.GetMessageId(),
+                m.Properties.CorrelationId,
+                m.Properties.ReplyTo,
+                m.Properties.ContentType,
+                m.Properties.GroupId,
+                m.Properties.CreationTime,
+                m.MessageAnnotations[new Symbol("x-trace")],
+                .. m.ApplicationProperties.Map.Values,
+            ];
+    }
+
+    [Fact]
+    public async Task Kafka_clients_share_the_queue_and_see_no_forged_internal_header()
+    {
+        var session = await ConnectAsync();
+        using var sent = new Message("text")
+        {
+            ApplicationProperties = new()
+            {
+                ["city"] = "Oslo",
+                ["amqp.head"] = "x",
+                ["__dlq.errors.topic"] = "x",
+            },
+        };
+        await new SenderLink(session, "out", "mixed").SendAsync(sent);
+        using var consumer = new ConsumerBuilder<string, string>(
+            new ConsumerConfig { BootstrapServers = node.Bootstrap, GroupId = "reader" }
+        ).Build();
+        consumer.Assign(new TopicPartitionOffset("mixed-queue", 0, 0));
+        var record = consumer.Consume(Wait.DefaultTimeout).Message;
+        Assert.Equal(
+            ["mixed", "text", "city", "amqp.head"],
+            [record.Key, record.Value, .. record.Headers.Select(header => header.Key)],
+            StringComparer.Ordinal
+        );
+
+        using var producer = new ProducerBuilder<Null, string>(new ProducerConfig { BootstrapServers = node.Bootstrap }).Build();
+        await producer.ProduceAsync(
+            "mixed-queue",
+            new()
+            {
+                Value = "record",
+                Headers = new() { { "city", "Rome"u8.ToArray() } },
+            }
+        );
+        var receiver = new ReceiverLink(session, "in", "mixed");
+        receiver.Accept(await receiver.ReceiveAsync(Wait.DefaultTimeout));
+        using var got = await receiver.ReceiveAsync(Wait.DefaultTimeout);
+        Assert.Equal(("record", "Rome"), (Encoding.UTF8.GetString((byte[])got.Body), got.ApplicationProperties["city"]));
+        await session.Connection.CloseAsync();
+    }
+
+    [Fact]
+    public async Task Logctl_shows_links_and_typed_bodies_and_redrives_the_same_message()
+    {
+        var session = await ConnectAsync();
+        using var sent = new Message(new Map { ["boxes"] = 12 }) { Properties = new() { Subject = "refill" } };
+        await new SenderLink(session, "out", "stock").SendAsync(sent);
+        var receiver = new ReceiverLink(session, "in", "stock");
+        using var first = await receiver.ReceiveAsync(Wait.DefaultTimeout);
+        Assert.Matches(@"receiver\s+stock", await Logctl("queues links").OutputAsync());
+        Assert.Contains("AMQP 1.0", await Logctl("queues connections").OutputAsync());
+        Assert.Contains("""{"boxes":12}""", await Logctl("queues peek stock").OutputAsync());
+        receiver.Reject(first);
+        await Wait.UntilAsync(async () =>
+            (await Logctl("queues peek stock.DLQ -o json").TryAsync()).Output.Contains("refill", StringComparison.Ordinal)
+        );
+        await Logctl("queues redrive stock.DLQ --execute").RunAsync();
+        using var again = await receiver.ReceiveAsync(Wait.DefaultTimeout);
+        Assert.Equal((12, "refill"), (((Map)again.Body)["boxes"], again.Properties.Subject));
+        await session.Connection.CloseAsync();
+    }
+
+    private Tool Logctl(string command) => new(Executables.Logctl, ["-b", node.Bootstrap, .. command.Split(' ')]);
+
+    private async Task<Session> ConnectAsync() => new(await Connection.Factory.CreateAsync(new Address(node.Uri)));
+
+    private async Task RunExampleAsync(string program, params string[] arguments) =>
+        Assert.Equal("received: tea\n", await new Tool(program, [.. arguments, $"amqp://{new Uri(node.Uri).Authority}"]).OutputAsync());
+}
