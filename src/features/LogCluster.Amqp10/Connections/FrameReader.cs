@@ -38,17 +38,17 @@ internal sealed class FrameReader(Amqp10Connection connection, Action<ClientFram
         if (_incompleteBytes > 2L * IncomingDelivery.BytesMax)
             throw new AmqpException(ReplyCode.ResourceError, "the connection has too many bytes in incomplete deliveries");
         var key = (frame.Channel, frame.Handle = transfer.Handle);
-        var delivery = _incomplete.GetValueOrDefault(key) ?? new(transfer);
+        var delivery = _incomplete.GetValueOrDefault(key) ?? new(transfer, connection.Inbound);
         if (transfer.DeliveryId is { } id && id != delivery.Transfer.DeliveryId)
             throw Errors.IllegalState($"delivery {id} began before delivery {delivery.Transfer.DeliveryId} on its link was complete");
-        var renting = connection.Inbound.RentTransferAsync(payload.Length + IncomingDelivery.FrameOverheadBytes, _incompleteBytes);
+        var admitting = connection.Inbound.AdmitTransferAsync(payload.Length + IncomingDelivery.FrameOverheadBytes, _incompleteBytes);
 
         // Waiting for memory is not the client's fault.
-        if (!renting.IsCompleted)
+        if (!admitting.IsCompleted)
             Deadline.Stop();
-        var memory = await renting;
+        await admitting;
         _incompleteBytes -= delivery.MemoryBytes;
-        delivery.Add(transfer, payload.Span, memory);
+        delivery.Add(transfer, payload.Span);
         if (transfer is { HasMore: true, IsAborted: false })
         {
             _incomplete[key] = delivery;

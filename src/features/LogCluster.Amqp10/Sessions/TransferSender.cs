@@ -7,15 +7,15 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp10.Sessions;
 
 /// <summary>
-/// Splits a session's deliveries into transfer frames, within the client's incoming window (section 2.5.6). What does not fit is copied
-/// and withheld, in order, until the window opens.
+/// Splits a session's deliveries into transfer frames, within the client's incoming window (section 2.5.6). What does not fit is
+/// withheld, in order, until the window opens.
 /// </summary>
 internal sealed class TransferSender(Session session, uint initialWindow)
 {
     /// <summary>An upper bound on the frame header and the transfer performative.</summary>
     private const int OverheadBytes = 48;
 
-    private readonly LinkedList<(Delivery Delivery, PooledBuffer Memory)> _withheld = [];
+    private readonly LinkedList<(Delivery Delivery, int Bytes)> _withheld = [];
     private long _window = initialWindow;
     private uint _nextDeliveryId;
 
@@ -34,12 +34,11 @@ internal sealed class TransferSender(Session session, uint initialWindow)
         var delivery = new Delivery(link, tag, payload);
         if (TryWrite(ref delivery))
             return;
-        var memory = new PooledBuffer(delivery.Rest.Length);
-        delivery.Rest.CopyTo(memory.Span);
+        var (prefix, body, footer) = delivery.Rest;
         if (_withheld.Count == 0)
             BlockedSinceMs = session.Connection.MonotonicMs;
-        _withheld.AddLast((delivery with { Rest = new(memory.Memory) }, memory));
-        WithheldBytes += memory.Length;
+        _withheld.AddLast((delivery with { Rest = new(prefix.ToArray(), BodyPool.Retain(body), footer.ToArray()) }, payload.Length));
+        WithheldBytes += payload.Length;
         link.WithheldCount++;
     }
 
@@ -61,12 +60,12 @@ internal sealed class TransferSender(Session session, uint initialWindow)
         }
     }
 
-    private void Remove(LinkedListNode<(Delivery Delivery, PooledBuffer Memory)> node)
+    private void Remove(LinkedListNode<(Delivery Delivery, int Bytes)> node)
     {
         _withheld.Remove(node);
-        WithheldBytes -= node.Value.Memory.Length;
+        WithheldBytes -= node.Value.Bytes;
         node.Value.Delivery.Link.WithheldCount--;
-        node.Value.Memory.Dispose();
+        BodyPool.Release(node.Value.Delivery.Rest.Body);
     }
 
     /// <summary>Writes frames while the window is open. Returns whether the delivery is complete.</summary>
@@ -103,12 +102,7 @@ internal readonly record struct Payload(
 {
     public int Length => Prefix.Length + Body.Length + Footer.Length;
 
-    public void CopyTo(Span<byte> destination)
-    {
-        Prefix.Span.CopyTo(destination);
-        Body.Span.CopyTo(destination[Prefix.Length..]);
-        Footer.Span.CopyTo(destination[(Prefix.Length + Body.Length)..]);
-    }
+    
 
     /// <summary>Writes the first bytes, and returns the rest.</summary>
     public Payload WriteTo(WireWriter output, int length)
@@ -118,7 +112,7 @@ internal readonly record struct Payload(
         ReadOnlyMemory<byte> Write(ReadOnlyMemory<byte> part)
         {
             var count = Math.Min(length, part.Length);
-            output.WriteRaw(part.Span[..count]);
+            output.WriteBody(part[..count]);
             length -= count;
             return part[count..];
         }

@@ -1,10 +1,11 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp10.Wire;
 
 /// <summary>A message from a client, assembled from its transfer frames. It holds their memory until it is disposed.</summary>
-internal sealed class IncomingDelivery(Transfer first) : IDisposable
+internal sealed class IncomingDelivery(Transfer first, InboundLimiter memory) : IDisposable
 {
     /// <summary>The advertised max-message-size.</summary>
     public const int BytesMax = AmqpMessage.BodyBytesMax + MessageProperties.BytesMax;
@@ -12,7 +13,7 @@ internal sealed class IncomingDelivery(Transfer first) : IDisposable
     /// <summary>The memory charged for each frame in addition to its payload, so that empty frames are not free.</summary>
     public const int FrameOverheadBytes = 192;
 
-    private readonly List<PooledBuffer> _frames = new(capacity: 1);
+    private readonly List<ReadOnlyMemory<byte>> _frames = new(capacity: 1);
 
     /// <summary>The fields of the first frame, with the flags of the later ones.</summary>
     public Transfer Transfer { get; private set; } = first;
@@ -24,14 +25,12 @@ internal sealed class IncomingDelivery(Transfer first) : IDisposable
 
     public bool IsTooLarge => SizeBytes > BytesMax;
 
-    /// <summary>Adds a frame.</summary>
-    /// <param name="memory">A buffer for the payload and <see cref="FrameOverheadBytes"/>, which this delivery then owns.</param>
-    public void Add(Transfer transfer, ReadOnlySpan<byte> payload, PooledBuffer memory)
+    /// <summary>Adds a frame, and takes over the memory that was admitted for its payload and overhead.</summary>
+    public void Add(Transfer transfer, ReadOnlySpan<byte> payload)
     {
         Transfer = Transfer with { IsSettled = Transfer.IsSettled || transfer.IsSettled, IsAborted = transfer.IsAborted };
-        payload.CopyTo(memory.Span);
-        _frames.Add(memory);
-        (SizeBytes, MemoryBytes) = (SizeBytes + payload.Length, MemoryBytes + memory.Length);
+        _frames.Add(memory.Bodies.Copy(payload));
+        (SizeBytes, MemoryBytes) = (SizeBytes + payload.Length, MemoryBytes + payload.Length + FrameOverheadBytes);
         if (IsTooLarge)
             Dispose();
     }
@@ -41,26 +40,20 @@ internal sealed class IncomingDelivery(Transfer first) : IDisposable
     {
         if (_frames.Count > 1)
         {
-            var (budget, position) = (_frames[0].Budget!, 0);
-            var whole = new PooledBuffer((int)SizeBytes, budget);
-            budget.Charge(whole.Length);
-            foreach (var frame in _frames)
-            {
-                frame.Span[..^FrameOverheadBytes].CopyTo(whole.Span[position..]);
-                position += frame.Length - FrameOverheadBytes;
-            }
+            var (whole, position) = (memory.Bodies.Rent((int)SizeBytes), 0);
+foreach (var frame in _frames) { frame.CopyTo(whole[position..]); position += frame.Length; BodyPool.Release(frame); }
 
-            Dispose();
-            _frames.Add(whole);
-        }
+_frames.Clear();
+_frames.Add(whole);
+}
 
-        return _frames[0].Memory[..(int)SizeBytes];
-    }
+return _frames[0];
+}
 
-    public void Dispose()
-    {
-        _frames.ForEach(static frame => frame.Dispose());
-        _frames.Clear();
-        MemoryBytes = 0;
+public void Dispose() {
+_frames.ForEach(BodyPool.Release);
+_frames.Clear();
+memory.TransferBudget.Release(MemoryBytes);
+MemoryBytes = 0;
     }
 }

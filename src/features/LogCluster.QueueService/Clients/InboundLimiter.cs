@@ -37,6 +37,8 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
 
     public MemoryBudget Budget => budget;
 
+public BodyPool Bodies => node.Budgets.Bodies;
+
     /// <summary>The user's share of the memory for link transfers that are not published yet.</summary>
     public required MemoryBudget TransferBudget { get; init; }
 
@@ -63,14 +65,9 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
         return Budget.TryAcquire(bytes) ? default : WaitAsync(_releasedMessages, needed, bytes, incompleteBytes);
     }
 
-    /// <summary>Waits for a buffer from <see cref="TransferBudget"/>, to which disposing it returns the bytes.</summary>
+    /// <summary>Acquires bytes from <see cref="TransferBudget"/>, which the caller must release.</summary>
     /// <param name="incompleteBytes">The bytes that the connection holds for incomplete deliveries.</param>
-    public async ValueTask<PooledBuffer> RentTransferAsync(int bytes, long incompleteBytes)
-    {
-        if (!TransferBudget.TryAcquire(bytes))
-            await WaitAsync(_releasedMethods, needed: 0, bytes, incompleteBytes, TransferBudget);
-        return new(bytes, TransferBudget);
-    }
+    public ValueTask AdmitTransferAsync(int bytes, long incompleteBytes) => TransferBudget.TryAcquire(bytes) ? default : WaitAsync(_releasedMethods, needed: 0, bytes, incompleteBytes, TransferBudget);
 
     /// <summary>Returns how many bytes a connection or a link may have in flight before it publishes a message of this size.</summary>
     internal long PendingBytesMax(int messageBytes) => Math.Min(Math.Max(PendingMessageBytes, (long)PendingLargeMessages * messageBytes), Budget.FreeBytes / BudgetParts);
