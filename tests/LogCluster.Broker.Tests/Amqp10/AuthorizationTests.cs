@@ -20,7 +20,7 @@ public sealed class AuthorizationTests : RabbitUserFixture
             Assert.Equal("SaslOutcome 1", await Node.Broker.OpenAmqp10Async(new("shop", "wrong")).ErrorAsync());
             Assert.Equal("Close amqp:not-allowed", await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank:old")).ErrorAsync());
         });
-        Expect(204, "admin", "DELETE users/shop");
+        Expect(204, "admin", "DELETE permissions/bank/shop");
         Assert.Equal(ErrorCode.None, SetLevel(1, isDowngrade: true));
         Node.Broker.Run(async () =>
         {
@@ -91,7 +91,6 @@ public sealed class AuthorizationTests : RabbitUserFixture
 
     private void Connect(string permission)
     {
-        Expect(201, "admin", "PUT users/shop", Password);
         Expect(201, "admin", "PUT permissions/bank/shop", permission);
         Node.Broker.Run(async () => _client = await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank")));
     }

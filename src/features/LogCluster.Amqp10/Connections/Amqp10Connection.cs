@@ -19,7 +19,9 @@ internal sealed class Amqp10Connection : QueueConnection
     private readonly NumberPool _channels = new();
     private readonly TaskCompletionSource _sessionsClosed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>The memory of handled requests. It is not released while the output is full, which stops a client that never reads.</summary>
+    /// <summary>
+    /// The memory of handled requests. It is not released while the output is full, which stops a client that never reads.
+    /// </summary>
     private int _requestBytes;
     private long _withheldBytes;
     private bool _isOpened;

@@ -1,13 +1,12 @@
 using System.Buffers.Binary;
 using LogCluster.Amqp10.Wire;
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Wire;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp10.Sessions;
 
 /// <summary>
-/// Splits a session's deliveries into transfer frames, within the client's incoming window (section 2.5.6). What does not fit is
+/// Splits a session's deliveries into transfer frames, within the client's incoming window (section 2.5.6). The remainder is
 /// withheld, in order, until the window opens.
 /// </summary>
 internal sealed class TransferSender(Session session, uint initialWindow)
@@ -91,30 +90,4 @@ internal sealed class TransferSender(Session session, uint initialWindow)
 
     /// <param name="Id">Null until the first frame is written.</param>
     private record struct Delivery(OutgoingLink Link, ulong? Tag, Payload Rest, uint? Id = null);
-}
-
-/// <summary>An encoded message in three parts, so that its body is not copied to join them.</summary>
-internal readonly record struct Payload(
-    ReadOnlyMemory<byte> Prefix,
-    ReadOnlyMemory<byte> Body = default,
-    ReadOnlyMemory<byte> Footer = default
-)
-{
-    public int Length => Prefix.Length + Body.Length + Footer.Length;
-
-    
-
-    /// <summary>Writes the first bytes, and returns the rest.</summary>
-    public Payload WriteTo(WireWriter output, int length)
-    {
-        return new(Write(Prefix), Write(Body), Write(Footer));
-
-        ReadOnlyMemory<byte> Write(ReadOnlyMemory<byte> part)
-        {
-            var count = Math.Min(length, part.Length);
-            output.WriteBody(part[..count]);
-            length -= count;
-            return part[count..];
-        }
-    }
 }

@@ -21,7 +21,9 @@ internal sealed class Amqp10Framing : Framing
 
     public override int HeaderBytes => FixedHeaderBytes;
 
-    /// <summary>Splits a frame and validates its performative, which is absent in a heartbeat. Throws <see cref="AmqpException"/>.</summary>
+    /// <summary>
+    /// Splits a frame and validates its performative, which is absent in a heartbeat. Throws <see cref="AmqpException"/>.
+    /// </summary>
     public static (ushort Channel, TypedValue Performative, ReadOnlyMemory<byte> Payload) Open(ReadOnlyMemory<byte> frame, FrameType type)
     {
         var bytes = frame.Span;

@@ -41,19 +41,25 @@ internal sealed class IncomingDelivery(Transfer first, InboundLimiter memory) : 
         if (_frames.Count > 1)
         {
             var (whole, position) = (memory.Bodies.Rent((int)SizeBytes), 0);
-foreach (var frame in _frames) { frame.CopyTo(whole[position..]); position += frame.Length; BodyPool.Release(frame); }
+            foreach (var frame in _frames)
+            {
+                frame.CopyTo(whole[position..]);
+                position += frame.Length;
+                BodyPool.Release(frame);
+            }
 
-_frames.Clear();
-_frames.Add(whole);
-}
+            _frames.Clear();
+            _frames.Add(whole);
+        }
 
-return _frames[0];
-}
+        return _frames[0];
+    }
 
-public void Dispose() {
-_frames.ForEach(BodyPool.Release);
-_frames.Clear();
-memory.TransferBudget.Release(MemoryBytes);
-MemoryBytes = 0;
+    public void Dispose()
+    {
+        _frames.ForEach(BodyPool.Release);
+        _frames.Clear();
+        memory.TransferBudget.Release(MemoryBytes);
+        MemoryBytes = 0;
     }
 }

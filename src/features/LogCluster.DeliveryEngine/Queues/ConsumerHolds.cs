@@ -48,7 +48,7 @@ public sealed class ConsumerHolds
     public bool IsRedelivery(OpenRecord record) =>
         record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _failpoints.FlagsInherited);
 
-    /// <summary>Returns the failed deliveries of a record. One that a former leader may have made counts, since nobody claimed it.</summary>
+    /// <summary>Returns the failed deliveries of a record. A former leader's unclaimed delivery counts as failed.</summary>
     public int FailureCountOf(OpenRecord record) =>
         Math.Max((int)record.DeliveryCount, IsRedelivery(record) && !record.WasReturned ? 1 : 0);
 

@@ -396,7 +396,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             }
 
             Deliver(consumer.Tag, new(message.IsRedelivered, message.FailureCount), content);
-content.Release();
+            content.Release();
             Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck && !channel.HasFailed);
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
             consumer.Status = ConsumerStatus.Active;

@@ -35,8 +35,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
     }
 
     /// <summary>
-    /// Creates a temporary topic: a direct exchange, so that no wildcard matches it, with the name of an exclusive queue. That queue gets no
-    /// messages. It identifies the connection that may subscribe, and its binding keeps the auto-delete exchange alive.
+    /// Creates a temporary topic: a direct exchange, so that no wildcard matches it, with the name of an exclusive queue. That queue gets
+    /// no messages. It identifies the connection that may subscribe, and its binding keeps the auto-delete exchange alive.
     /// </summary>
     public async Task CreateTemporaryTopicAsync(string queue)
     {

@@ -37,7 +37,7 @@ public sealed class InboundLimiter(MemoryBudget budget, AmqpContext node, Action
 
     public MemoryBudget Budget => budget;
 
-public BodyPool Bodies => node.Budgets.Bodies;
+    public BodyPool Bodies => node.Budgets.Bodies;
 
     /// <summary>The user's share of the memory for link transfers that are not published yet.</summary>
     public required MemoryBudget TransferBudget { get; init; }
@@ -67,10 +67,12 @@ public BodyPool Bodies => node.Budgets.Bodies;
 
     /// <summary>Acquires bytes from <see cref="TransferBudget"/>, which the caller must release.</summary>
     /// <param name="incompleteBytes">The bytes that the connection holds for incomplete deliveries.</param>
-    public ValueTask AdmitTransferAsync(int bytes, long incompleteBytes) => TransferBudget.TryAcquire(bytes) ? default : WaitAsync(_releasedMethods, needed: 0, bytes, incompleteBytes, TransferBudget);
+    public ValueTask AdmitTransferAsync(int bytes, long incompleteBytes) =>
+        TransferBudget.TryAcquire(bytes) ? default : WaitAsync(_releasedMethods, needed: 0, bytes, incompleteBytes, TransferBudget);
 
     /// <summary>Returns how many bytes a connection or a link may have in flight before it publishes a message of this size.</summary>
-    internal long PendingBytesMax(int messageBytes) => Math.Min(Math.Max(PendingMessageBytes, (long)PendingLargeMessages * messageBytes), Budget.FreeBytes / BudgetParts);
+    internal long PendingBytesMax(int messageBytes) =>
+        Math.Min(Math.Max(PendingMessageBytes, (long)PendingLargeMessages * messageBytes), Budget.FreeBytes / BudgetParts);
 
     public void ReleaseMethod(int bytes) => _released.Methods += bytes;
 

@@ -570,14 +570,16 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     }
 
     /// <summary>Adds the delivery count and consumer annotations. The result replaces the message and its lease.</summary>
-private AmqpMessage Annotated(AmqpMessage message, int count, ReadOnlyMemory<byte> annotations) {
-if (count <= 0 && annotations.IsEmpty) return message;
+    private AmqpMessage Annotated(AmqpMessage message, int count, ReadOnlyMemory<byte> annotations)
+    {
+        if (count <= 0 && annotations.IsEmpty)
+            return message;
         var properties = message.Properties.Annotate(annotations);
         if (count > 0 && properties.WithAnnotations([Field.Of("x-delivery-count", count)]) is { AreDeliverable: true } counted)
             properties = counted;
         var copy = message.WithoutBody().With(properties).WithBody(message.Body.Span, node.Budgets.Bodies);
-message.Release();
-return copy;
+        message.Release();
+        return copy;
     }
 
     /// <param name="Consumer">Null for basic.get.</param>

@@ -80,8 +80,8 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         if (names != _route.Names)
             _route = (names, AmqpMessage.RouteOf(names.Exchange, names.Key));
         var bytes = AmqpMessage.Allocate(_route.Encoded, properties.Bytes.Span, body.Length, Session.Node.Budgets.Bodies);
-body.CopyTo(bytes.Span[^body.Length..]);
-var message = new AmqpMessage(bytes);
+        body.CopyTo(bytes.Span[^body.Length..]);
+        var message = new AmqpMessage(bytes);
         var isMandatory = address.Kind == AddressKind.Exchange || names.Exchange.Length == 0;
         Budget.Charge(message.MemoryBytes);
         ReleaseReservation();

@@ -292,7 +292,9 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
         WakeBy(Math.Min(checkAtMs, Math.Min(_heartbeatAtMs, _disconnectAtMs)));
     }
 
-    /// <summary>Runs twice per heartbeat interval. It counts its own runs, so a pause of this node is not held against the client.</summary>
+    /// <summary>
+    /// Runs twice per heartbeat interval. It counts its own runs, so a pause of this node is not held against the client.
+    /// </summary>
     private void Beat(long monotonicMs)
     {
         var intervalMs = Parameters.HeartbeatMs / 2;

@@ -27,14 +27,17 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
 
     private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : options.DeadLetterExchange;
 
-/// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
-/// <param name="annotations">The encoded annotations that consumers have added.</param>
-public AmqpMessage Compose(AmqpMessage message, DeathReason reason, ReadOnlyMemory<byte> annotations = default)
-{
-var head = annotations.IsEmpty ? message.WithoutBody() : message.WithoutBody().With(message.Properties.Annotate(annotations));
-head = reason == DeathReason.Due ? DelayedExchanges.AsDue(head) : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
-return head.WithBody(message.Body.Span, node.Budgets.Bodies);
-}
+    /// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
+    /// <param name="annotations">The encoded annotations that consumers have added.</param>
+    public AmqpMessage Compose(AmqpMessage message, DeathReason reason, ReadOnlyMemory<byte> annotations = default)
+    {
+        var head = annotations.IsEmpty ? message.WithoutBody() : message.WithoutBody().With(message.Properties.Annotate(annotations));
+        head =
+            reason == DeathReason.Due
+                ? DelayedExchanges.AsDue(head)
+                : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
+        return head.WithBody(message.Body.Span, node.Budgets.Bodies);
+    }
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
     /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>

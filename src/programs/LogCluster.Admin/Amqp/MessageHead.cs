@@ -4,7 +4,6 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
-using LogCluster.Admin.Logs;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Admin.Amqp;
@@ -33,29 +32,28 @@ public static class MessageHead
     }
 
     /// <summary>Returns an AMQP 1.0 body of typed values as JSON, with an array for several sections. Null for any other record.</summary>
-    internal static SchemaContent? DecodeBody(ConsumedRecord record)
+    internal static (byte[]? Json, string? Fault)? DecodeBody(byte[]? head, byte[]? body)
     {
-        const string Format = "AMQP 1.0";
         const int DecodedBytesMax = 256 << 10;
         if (
-            record.Value is not [0, ..] body
-            || record.Header(Header) is not { } head
+            head is null
+            || body is not [0, ..]
             || AmqpMessage.TryJoin(head, [])?.Properties is not { IsAmqp10: true } properties
             || !properties.ToSections().HasEncodedBody
         )
             return null;
         if (body.Length > DecodedBytesMax)
-            return new(Format, Json: null, "The body is too large to decode.");
+            return (null, "The body is too large to decode.");
         try
         {
             var sections = new ValueReader(body).Remaining().ToList();
             sections.ForEach(section => section.Check());
             var value = sections is [var only] ? only.ToField() : Field.Of("", sections.Select(section => section.ToField()));
-            return new(Format, Encoding.UTF8.GetBytes(ValueOf(value, DepthMax)?.ToJsonString(Readable) ?? "null"));
+            return (Encoding.UTF8.GetBytes(ValueOf(value, DepthMax)?.ToJsonString(Readable) ?? "null"), null);
         }
         catch (AmqpException e)
         {
-            return new(Format, Json: null, $"The body cannot be decoded: {e.Message}.");
+            return (null, $"The body cannot be decoded: {e.Message}.");
         }
     }
 

@@ -35,8 +35,8 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
     /// </summary>
     public async ValueTask<ConsumedRecord> DecodeAsync(ConsumedRecord record)
     {
-        if (record.ValueContent is null && MessageHead.DecodeBody(record) is { } body)
-            return record with { ValueContent = body };
+        if (record.ValueContent is null && MessageHead.DecodeBody(record.Header(MessageHead.Header), record.Value) is var (json, fault))
+            return record with { ValueContent = new("AMQP 1.0", json, fault) };
         if (
             _hasNoRegistry
             || (record.KeyContent ?? record.ValueContent) is not null
