@@ -1,4 +1,5 @@
 using System.Collections;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Server.Configuration;
 
 namespace LogCluster.Server.Tests;
@@ -26,6 +27,19 @@ public sealed class ConfigSourcesTests : IDisposable
         Assert.Equal("LOGCLUSTER_LOG_RETENTION_MS", config.Effective("log.retention.ms").Origin);
         Assert.Equal($"{_file}:3", config.Effective("log.segment.bytes").Origin);
         Assert.False(config.IsGiven("log.flush.interval.ms"));
+    }
+
+    [Fact]
+    public void An_environment_variable_needs_the_prefix_only_once_and_the_full_name_overrides_it()
+    {
+        const string Prefix = "logcluster.";
+        Assert.All(ConfigTable.Of(ConfigScope.Broker).Where(key => key.Name.StartsWith(Prefix, StringComparison.Ordinal)), key =>
+        {
+            Assert.Null(ConfigTable.Find(ConfigScope.Broker, key.Name[Prefix.Length..]));
+            var name = key.Name.Replace('.', '_').ToUpperInvariant();
+            var values = EnvironmentSettings.Read(new Hashtable { [name] = "short", [$"LOGCLUSTER_{name}"] = "full" });
+            Assert.Equal([$"{key.Name}=short", $"{key.Name}=full"], values.Select(value => $"{value.Key}={value.Value}"));
+        });
     }
 
     [Fact]

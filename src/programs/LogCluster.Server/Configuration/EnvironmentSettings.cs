@@ -65,7 +65,7 @@ internal static partial class EnvironmentSettings
                 .Where(IsKnown)
                 .Concat(Of(environment, BitnamiPrefix, []).Select(WithProtocolAsListener))
                 .Where(value => value.Value is not "" || !NeverEmpty.Contains(value.Key)),
-            .. Of(environment, Prefix, NotKeys),
+            .. Of(environment, Prefix, NotKeys).OrderBy(IsKnown).Select(WithOwnPrefix),
         ];
 
     /// <summary>The <c>KAFKA_</c> variables that name no setting, each with the nearest key. They are ignored, as in Kafka.</summary>
@@ -100,6 +100,12 @@ internal static partial class EnvironmentSettings
             .Replace('_', '.')
             .Replace("...", "-", StringComparison.Ordinal)
             .Replace("..", "_", StringComparison.Ordinal);
+
+    /// <summary>
+    /// Lets <c>LOGCLUSTER_LOG_LEVEL</c> set <c>logcluster.log.level</c>. The full name, <c>LOGCLUSTER_LOGCLUSTER_LOG_LEVEL</c>, overrides it.
+    /// </summary>
+    private static ConfigValue WithOwnPrefix(ConfigValue value) =>
+        ConfigTable.Find(ConfigScope.Broker, $"logcluster.{value.Key}") is { } own ? value with { Key = own.Name } : value;
 
     /// <summary>Bitnami's image keeps the underscore of the listeners SASL_SSL and SASL_PLAINTEXT.</summary>
     private static ConfigValue WithProtocolAsListener(ConfigValue value)
