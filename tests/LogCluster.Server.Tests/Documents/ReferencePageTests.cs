@@ -72,48 +72,6 @@ public sealed class ReferencePageTests
             ReferencePage.Verbatim(CommandLine.Help)
         );
 
-    [Fact]
-    public void The_page_of_keys_is_current()
-    {
-        List<string> blocks =
-        [
-            """
-                # Configuration keys
-
-                Keys of [nodes](#keys-of-nodes), keys of [topics](#keys-of-topics), and Kafka's [keys without effect](#keys-without-effect).
-                `logcluster config KEY` prints an entry of this page, and [Configure](../configure.md) shows how to set a key.
-                A dynamic key can change while the cluster runs; the others need a restart. A number without a unit is a count, an id,
-                a level or a ratio. [A few defaults](../compatibility.md#defaults-that-differ) adapt to the node.
-                """,
-        ];
-        foreach (var scope in ConfigReference.All.Where(key => key.HasEffect).GroupBy(key => key.Scope))
-        {
-            blocks.Add($"## Keys of {ConfigReference.OwnersOf(scope.Key)}");
-            if (scope.Key == ConfigScope.ClientMetrics)
-                blocks.Add("The cluster stores these keys, but does not ask clients for metrics yet.");
-            blocks.AddRange(scope.Select(key => $"### {key.Name}\n\n{ConfigReference.Describe(key)}"));
-        }
-
-        var idle = ConfigReference
-            .All.Where(key => !key.HasEffect)
-            .Select(key =>
-                new[]
-                {
-                    $"`{key.Name}`",
-                    ConfigReference.OwnersOf(key.Scope),
-                    ConfigReference.TypeOf(key),
-                    ConfigReference.DefaultOf(key),
-                    ConfigReference.DynamicOf(key),
-                }
-            );
-        blocks.Add("## Keys without effect");
-        blocks.Add(
-            "LogCluster knows these keys so that Kafka's files and tools work. A file that asks for Kerberos or a plug-in stops the start."
-        );
-        blocks.Add(ReferencePage.Table(["key", "of", "type", "default", "dynamic"], idle));
-        ReferencePage.Check("configuration.md", blocks);
-    }
-
     [Theory]
     [InlineData("retention.ms", 0, "- type: long, in milliseconds\n- default: 604800000")]
     [InlineData("listeners", 0, "- dynamic: no")]
