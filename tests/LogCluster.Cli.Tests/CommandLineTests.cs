@@ -13,7 +13,7 @@ public sealed class CommandLineTests
     }
 
     [Theory]
-    [InlineData("help", "Commands:")]
+    [InlineData("help", "Consumer groups:")]
     [InlineData("help topics", "logctl topics create")]
     [InlineData("topics help", "logctl topics create")]
     [InlineData("help topics create", "--partitions")]
@@ -66,7 +66,7 @@ public sealed class CommandLineTests
     [InlineData("orders --help", "logctl has no command orders.")]
     [InlineData("toppics --help", "Did you mean topics?")]
     [InlineData("help toppics", "Did you mean topics?")]
-    [InlineData("queues unhold jobs", "Did you mean release?")]
+    [InlineData("queues unhold jobs", "Did you mean resume?")]
     [InlineData("queues get jobs", "Did you mean peek?")]
     [InlineData("queues create", "name the queue.")]
     [InlineData("topics create t --partitions abc", "--partitions abc: use a whole number, such as 3.")]

@@ -100,6 +100,17 @@ public sealed class RemediesTests
         }
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_gateway_is_recommended_only_to_clients_that_do_not_use_it(bool usesGateway) =>
+        Assert.NotEqual(
+            usesGateway,
+            FindingText
+                .Of(new Finding.ClientStranded("client", "ONE", "node:9092", usesGateway))
+                .Contains("gateway", StringComparison.Ordinal)
+        );
+
     [Fact]
     public void Counts_agree_with_their_nouns()
     {

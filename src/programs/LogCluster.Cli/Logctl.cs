@@ -45,7 +45,9 @@ internal static class Logctl
         }
         catch (Exception e)
         {
-            await Console.Error.WriteLineAsync($"logctl has failed, which is a defect of this program: {e.Message} ({e.GetType().Name})");
+            await Console.Error.WriteLineAsync(
+                $"logctl failed with an internal error. Please report this bug: {e.Message} ({e.GetType().Name})"
+            );
             return ExitCode.Failed;
         }
     }
@@ -114,44 +116,69 @@ internal static class CommandTree
         var common = new CommonOptions();
         var root = new RootCommand("Administers LogCluster, or any cluster that speaks Apache Kafka's protocol.");
         common.AddTo(root);
-        root.Subcommands.Add(TopicsCommand.Create(common));
-        root.Subcommands.Add(PartitionsCommand.Create(common));
-        root.Subcommands.Add(ProduceCommand.Create(common));
-        root.Subcommands.Add(ConsumeCommand.Create(common));
-        root.Subcommands.Add(SearchCommand.Create(common));
-        root.Subcommands.Add(TraceCommand.Create(common));
-        root.Subcommands.Add(GroupsCommand.Create(common));
-        root.Subcommands.Add(OffsetsCommand.Create(common));
-        root.Subcommands.Add(BacklogCommand.Create(common));
-        root.Subcommands.Add(QueuesCommand.Create(common));
-        root.Subcommands.Add(DeadLettersCommand.Create(common));
-        root.Subcommands.Add(ExchangesCommand.Create(common));
-        root.Subcommands.Add(AmqpCommand.Create(common));
-        root.Subcommands.Add(SchemasCommand.Create(common));
-        root.Subcommands.Add(TransactionsCommand.Create(common));
-        root.Subcommands.Add(HealthCommand.Create(common));
-        root.Subcommands.Add(ConsoleCommand.Create(common));
-        root.Subcommands.Add(ClusterCommand.Create(common));
-        root.Subcommands.Add(BackupCommand.Create(common));
-        root.Subcommands.Add(RestoreCommand.Create(common));
-        root.Subcommands.Add(MigrateCommand.Create(common));
-        root.Subcommands.Add(RebalanceCommand.Create(common));
-        root.Subcommands.Add(QuorumCommand.Create(common));
-        root.Subcommands.Add(ConfigCommand.Create(common));
-        root.Subcommands.Add(UsersCommand.Create(common));
-        root.Subcommands.Add(QuotasCommand.Create(common));
-        root.Subcommands.Add(TenantsCommand.Create(common));
-        root.Subcommands.Add(SecurityCommand.Create(common));
-        root.Subcommands.Add(AclsCommand.Create(common));
-        root.Subcommands.Add(LogCommand.Create(common));
-        root.Subcommands.Add(BenchCommand.Create(common));
-        root.Subcommands.Add(DebugCommand.Create(common));
-        root.Subcommands.Add(ContextCommand.Create(common));
-        root.Subcommands.Add(CompletionCommand.Create(common));
+        CommandSection[] sections =
+        [
+            new(
+                "Topics and records",
+                [
+                    TopicsCommand.Create(common),
+                    ProduceCommand.Create(common),
+                    ConsumeCommand.Create(common),
+                    SearchCommand.Create(common),
+                    TraceCommand.Create(common),
+                    SchemasCommand.Create(common),
+                    TransactionsCommand.Create(common),
+                ]
+            ),
+            new("Consumer groups", [GroupsCommand.Create(common), OffsetsCommand.Create(common), BacklogCommand.Create(common)]),
+            new(
+                "Queues and exchanges",
+                [
+                    QueuesCommand.Create(common),
+                    DeadLettersCommand.Create(common),
+                    ExchangesCommand.Create(common),
+                    AmqpCommand.Create(common),
+                ]
+            ),
+            new(
+                "Cluster management",
+                [
+                    ClusterCommand.Create(common),
+                    ConfigCommand.Create(common),
+                    PartitionsCommand.Create(common),
+                    RebalanceCommand.Create(common),
+                    QuorumCommand.Create(common),
+                ]
+            ),
+            new("Backup and migration", [BackupCommand.Create(common), RestoreCommand.Create(common), MigrateCommand.Create(common)]),
+            new(
+                "Security",
+                [
+                    UsersCommand.Create(common),
+                    AclsCommand.Create(common),
+                    QuotasCommand.Create(common),
+                    TenantsCommand.Create(common),
+                    SecurityCommand.Create(common),
+                ]
+            ),
+            new(
+                "Monitoring and troubleshooting",
+                [
+                    HealthCommand.Create(common),
+                    ConsoleCommand.Create(common),
+                    LogCommand.Create(common),
+                    BenchCommand.Create(common),
+                    DebugCommand.Create(common),
+                ]
+            ),
+            new("Client setup", [ContextCommand.Create(common), CompletionCommand.Create(common)]),
+        ];
+        foreach (var command in sections.SelectMany(section => section.Commands))
+            root.Subcommands.Add(command);
         new NameCompletion(common).AddTo(root);
         foreach (var help in root.Options.OfType<HelpOption>())
         {
-            help.Action = new ExamplesHelp((HelpAction)help.Action!);
+            help.Action = new CommandHelp((HelpAction)help.Action!, sections);
             // Names for another system; here they would only appear in completions.
             help.Aliases.Remove("/h");
             help.Aliases.Remove("/?");

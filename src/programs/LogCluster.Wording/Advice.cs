@@ -1,6 +1,7 @@
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Transactions;
+using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Wording;
 
@@ -21,6 +22,7 @@ public static class Advice
             {
                 AdminFault.NoController or AdminFault.NoTransactionCoordinator or AdminFault.QueuesUnavailable =>
                     $"{e.Message} See: logctl health",
+                AdminFault.CredentialsMissing => $"{e.Message} Add --user NAME, or --command-config FILE.",
                 AdminFault.NoRegistry => $"{e.Message} To use another one: --schema-registry URL",
                 AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
                 AdminFault.InSyncReplicaLost => $"{e.Message} --acks 1 waits only for the leader, and can lose records.",
@@ -31,8 +33,9 @@ public static class Advice
                     $"{e.Message} To go on, run the same command again. Running moves continue and stay throttled: "
                         + "logctl partitions moves lists them, and logctl partitions move --cancel stops them.",
                 AdminFault.FanOutBroken => $"{e.Message} End it: logctl backlog fan-out --cancel",
-                AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups hold",
-                AdminFault.PositionUnknown => $"{e.Message} Say where it is to go on: logctl groups hold --uncommitted earliest, or latest",
+                AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups pause",
+                AdminFault.PositionUnknown =>
+                    $"{e.Message} Say where it is to go on: logctl groups pause --uncommitted earliest, or latest",
                 AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
                 AdminFault.OriginUnknown => $"{e.Message} Add --target, or select others with --origin.",
                 AdminFault.LettersUnnamed => $"{e.Message} See: logctl queues move --help",
@@ -46,6 +49,9 @@ public static class Advice
                 _ when e is NoBrokerException && e.Message.Contains("credentials are not valid", StringComparison.Ordinal) =>
                     $"{e.Message} For a user imported with a RabbitMQ password hash, add --sasl-mechanism PLAIN, "
                         + "or log in to the console once.",
+                _ when e.Error.IsDenial() && e.Message.Contains($"group {GroupSample.RedrivePrefix}", StringComparison.OrdinalIgnoreCase) =>
+                    $"{e.Message}\nA redrive stores its progress in that group, and requires read permission on it. "
+                        + $"An administrator can grant it: logctl acls add USER read 'group/{GroupSample.RedrivePrefix}*'",
                 _ when e is HeldForFanOutException held => $"{e.Message} Go on with it, or add --cancel: "
                     + $"logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
                 _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",

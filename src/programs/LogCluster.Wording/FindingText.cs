@@ -52,8 +52,9 @@ public static class FindingText
                 + string.Concat(f.Former.Select(id => $"; node {id} is only a controller now: logctl cluster forget {id}")),
             Finding.WrongAddress f => f.Address.Sentence.TrimEnd('.'),
             Finding.ClientStranded f =>
-                $"a client at {f.Host} was sent to {f.GivenAddress}, and has not come back; if it cannot reach that, "
-                    + $"change {f.Listener} in advertised.listeners, or offer one address with logcluster.gateway.listeners",
+                $"a client at {f.Host} was sent to {f.GivenAddress}, but has only requested metadata; if that address is unreachable, "
+                    + $"change {f.Listener} in advertised.listeners"
+                    + (f.UsesGateway ? " to the load balancer's address" : ", or enable the gateway with logcluster.gateway.listeners"),
             Finding.BrokerOutOfService f => $"broker {f.Broker.Info.Id} ({f.Broker.Info.Address}) {StateOf(f.Broker)}",
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",
@@ -75,7 +76,7 @@ public static class FindingText
             Finding.RestoreIncomplete f => $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, "
                 + "and its restore point does not expire. Repeat its command to go on, or give it up: logctl restore cancel",
             Finding.RestoreUnreleased f => $"nothing expires in the restored {Excerpt.OfNames([.. f.Topics])} until you agree: "
-                + "logctl restore release",
+                + "logctl restore resume",
             Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",
             Finding.StoreFailing f => $"tiered storage fails on broker {f.Broker}: {f.Problem}",
             Finding.DiskAwaitsBucket f => $"{f.Disk.Path} of broker {f.Disk.Broker} has {Units.Size(f.UncopiedBytes)} that the bucket lacks"

@@ -101,7 +101,7 @@ public static class QueueText
             ),
             (Condition.Stopped, _) => ($"has no consumers, and {open}", null),
             (Condition.NoMembers, _) => ($"has no consumers, but messages have arrived lately, and it has {open}", $"peek {words}"),
-            (Condition.Held, _) => ($"is held, with {open}", $"release {words}"),
+            (Condition.Held, _) => ($"is held, with {open}", $"resume {words}"),
             (Condition.Stuck, { RedeliverRate: > 0 and var rate }) => (
                 $"{stuck}: its consumers requeue in a loop, {rate:0.#} times a second",
                 $"skip {words}"

@@ -31,7 +31,7 @@ public sealed record VerdictText(string Sentence, string? Next)
                 $"is held for a fan-out of {topic}, with {unread} unread",
                 $"backlog fan-out {name} {topic}"
             ),
-            Condition.Held => ($"is held, with {unread} unread", $"groups release {name}"),
+            Condition.Held => ($"is held, with {unread} unread", $"groups resume {name}"),
             Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {name}"),
             Condition.Rebalancing when verdict.JoinCount > 0 => (
                 $"rebalances in a loop: client {verdict.Culprit} has joined {verdict.JoinCount} times or more in {since}",

@@ -11,7 +11,7 @@ public static class WarningText
         warning switch
         {
             PlanWarning.GroupRunning w => $"Group {w.Group} is running, and its members would overwrite this. First stop them"
-                + (w.CanBeHeld ? $", or hold the group: logctl groups hold {SafeText.Quote(w.Group)}" : "."),
+                + (w.CanBeHeld ? $", or hold the group: logctl groups pause {SafeText.Quote(w.Group)}" : "."),
             PlanWarning.GroupPaused w => "The members pause for a moment, and then go on."
                 + (
                     w.Uncommitted.Count == 0

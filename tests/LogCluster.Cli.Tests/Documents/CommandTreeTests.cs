@@ -12,6 +12,10 @@ public sealed partial class CommandTreeTests
         "list describe analyze moves consume search trace diagnose lag peek history export show diff pending "
         + "consumers connections find-hanging health console logdirs check dump status verify bundle completion";
 
+    /// <summary>The last words of the commands that create or configure something, and therefore apply immediately.</summary>
+    private const string ImmediateVerbs =
+        "create add register init bind produce publish alter apply set level password use pause resume start stop now";
+
     private static readonly string Reference = File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/logctl.md"));
 
     private static readonly List<(string Name, string Help)> Commands =
@@ -30,12 +34,12 @@ public sealed partial class CommandTreeTests
         ("topics alter", "old --partitions 2 --set retention.ms=1d"),
         ("topics apply", "topics.json"),
         ("produce", "old"),
-        ("groups hold", "free"),
-        ("groups release", "held"),
+        ("groups pause", "free"),
+        ("groups resume", "held"),
         ("queues create", "new"),
         ("queues publish", "workers"),
-        ("queues hold", "workers"),
-        ("queues release", "workers"),
+        ("queues pause", "workers"),
+        ("queues resume", "workers"),
         ("exchanges create", "new --bind old"),
         ("exchanges bind", "old.delayed other"),
         ("exchanges unbind", "old.delayed old"),
@@ -89,9 +93,44 @@ public sealed partial class CommandTreeTests
             Assert.NotEqual(Readers.Split(' ').Contains(command.Name.Split(' ')[^1]), Has(command.Help, "--dry-run"))
         );
         Assert.Equal(
-            Commands.Where(command => Has(command.Help, "--dry-run") && !Has(command.Help, "--execute")).Select(command => command.Name),
-            ImmediateChanges.Select(change => change.Name)
+            Commands
+                .Where(command => Has(command.Help, "--dry-run") && (!Has(command.Help, "--execute") || Prompts(command.Help)))
+                .Select(command => command.Name)
+                .Order(StringComparer.Ordinal),
+            ImmediateChanges.Select(change => change.Name).Order(StringComparer.Ordinal)
         );
+    }
+
+    [Fact]
+    public void Every_change_has_execute_unless_it_only_creates_or_configures()
+    {
+        Assert.All(Commands.Where(command => Has(command.Help, "--dry-run")), command =>
+            Assert.NotEqual(CreatesOrConfigures(command.Name), Has(command.Help, "--execute"))
+        );
+        // The list is closed: no script depends on a new command, so it must require --execute.
+        Assert.Equal(
+            ["exchanges unbind", "cluster forget", "acls delete", "context delete"],
+            Commands.Where(command => Prompts(command.Help)).Select(command => command.Name)
+        );
+
+        // Resuming retention deletes records.
+        static bool CreatesOrConfigures(string name) => name != "restore resume" && ImmediateVerbs.Split(' ').Contains(name.Split(' ')[^1]);
+    }
+
+    [Theory]
+    [InlineData("echo n | script -qec 'COMMAND' /dev/null", true, false)]
+    [InlineData("echo y | script -qec 'COMMAND' /dev/null", true, true)]
+    [InlineData("script -qec 'COMMAND --execute' /dev/null", false, true)]
+    [InlineData("COMMAND", false, true)]
+    public async Task A_deletion_that_scripts_run_without_execute_prompts_only_on_a_terminal(string line, bool prompts, bool deletes)
+    {
+        using var directory = new TemporaryDirectory();
+        var contexts = directory.Write("contexts", "current=first\ncontext.first=localhost\ncontext.second=localhost\n");
+        var result = await new Logctl()
+            .With("LOGCLUSTER_CONTEXT", contexts)
+            .RunInShellAsync(line.Replace("COMMAND", $"{Logctl.Executable} context delete second", StringComparison.Ordinal));
+        Assert.Equal(prompts, result.EndedWith(deletes ? 0 : 1).Output.Contains("[y/N]", StringComparison.Ordinal));
+        Assert.NotEqual(deletes, (await File.ReadAllTextAsync(contexts)).Contains("second", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -157,6 +196,8 @@ public sealed partial class CommandTreeTests
             Assert.Equal(before, await logctl.LinesAsync(list));
         }
     }
+
+    private static bool Prompts(string help) => help.Contains("confirmation prompt", StringComparison.Ordinal);
 
     private static bool Has(string help, string option) => help.Contains($"\n  {option} ", StringComparison.Ordinal);
 

@@ -49,7 +49,12 @@ public sealed class ReferencePageTests
     private static IEnumerable<string> Section(string[][] help, string title) =>
         help.Where(section => section[0] == title).SelectMany(section => section.Skip(1)).Select(line => line.Trim());
 
-    private static IEnumerable<string> CommandsIn(string[][] help) => Section(help, "Commands:").Select(line => line.Split(' ', ',')[0]);
+    private static IEnumerable<string> CommandsIn(string[][] help) =>
+        help.Select(section => section[0])
+            .Where(title => title.EndsWith(':'))
+            .Except(["Description:", "Usage:", "Arguments:", "Options:", "Examples:"], StringComparer.Ordinal)
+            .SelectMany(title => Section(help, title))
+            .Select(line => line.Split(' ', ',')[0]);
 
     private static string FirstColumn(string line) => line.Trim().Split("  ")[0];
 }

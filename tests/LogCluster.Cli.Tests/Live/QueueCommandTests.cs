@@ -20,6 +20,7 @@ public sealed class QueueCommandTests
         (await logctl.RunAsync("queues create jobs")).Failed(1, "exists already");
         await logctl.LinesAsync("queues publish jobs --header from=test", "a\nb\nc");
 
+        Assert.EndsWith("would discard", (await logctl.LinesAsync("queues skip jobs"))[^1], StringComparison.Ordinal);
         Assert.Equal(["b"], await logctl.ColumnsAsync("queues skip jobs --offset 1 --execute", "value"));
         Assert.Equal(["a", "c"], await logctl.ColumnsAsync("queues peek jobs", "value"));
         await logctl.LinesAsync("queues hold jobs");
@@ -29,6 +30,11 @@ public sealed class QueueCommandTests
         Assert.Equal(["released"], await logctl.ColumnsAsync("queues release jobs", "action"));
         await logctl.UntilAsync("0", "queues describe jobs", "ready");
         Assert.Matches("(?s) a +from=test.* c +from=test", (await logctl.RunAsync("queues peek later")).Output);
+
+        await logctl.LinesAsync($"queues publish later --header trace={new string('#', 300)}", new string('#', 200));
+        var peeked = await logctl.LinesAsync("queues peek later");
+        Assert.All(peeked, line => Assert.InRange(line.Length, 1, 120));
+        Assert.Equal(500, string.Concat(peeked).Count('#'));
 
         await logctl.LinesAsync("queues purge later --execute");
         await logctl.LinesAsync("queues delete jobs --execute");
@@ -51,13 +57,32 @@ public sealed class QueueCommandTests
         await logctl.LinesAsync("queues publish jobs", "kept");
 
         await logctl.LinesAsync("acls add ANONYMOUS alter cluster");
+        await logctl.LinesAsync("acls add alice all 'group/redrive.*'");
+        (await logctl.RunAsync("queues redrive jobs --execute")).Failed(1, "A redrive stores its progress");
         await logctl.LinesAsync("acls add ANONYMOUS describe topic/jobs");
         foreach (var change in (string[])["publish jobs", "purge jobs --execute", "delete jobs --execute"])
             (await logctl.RunAsync($"queues {change}", "refused")).Failed(1, "refused for user 'ANONYMOUS'");
         await logctl.LinesAsync("acls add alice all group/jobs-queue");
         await logctl.UntilAsync("jobs 1 Unknown", "queues list", "queue", "ready", "verdict");
+        Assert.Contains("(no access)", (await logctl.LinesAsync("queues list"))[1], StringComparison.Ordinal);
         await logctl.LinesAsync("acls add ANONYMOUS describe topic/jobs --deny");
         Assert.DoesNotContain("jobs /", await logctl.ColumnsAsync("queues list", "queue", "vhost"), StringComparer.Ordinal);
+    }
+
+    [Fact]
+    public async Task Missing_credentials_and_permissions_and_the_wrong_port_are_explained()
+    {
+        await using var node = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=app", "RABBITMQ_DEFAULT_PASS=secret");
+        var logctl = new Logctl(node.Nodes[0].Bootstrap);
+        (await logctl.RunAsync("queues list")).Failed(1, "Add --user");
+        (await logctl.RunAsync($"queues list -b 127.0.0.1:{node.AmqpPorts[0]}")).Failed(1, "uses AMQP, not the Kafka protocol");
+
+        logctl.With("LOGCLUSTER_USER", "app").With("LOGCLUSTER_PASSWORD", "secret");
+        (await logctl.RunAsync("amqp permissions set clerk --read jobs")).Failed(1, "the virtual host or the user does not exist");
+        await logctl.LinesAsync("amqp users create clerk --new-password-file -", "secret");
+        var health = (await logctl.RunAsync("health --user clerk")).EndedWith(1).Output;
+        Assert.Contains("no access", health, StringComparison.Ordinal);
+        Assert.DoesNotContain("PROBLEM", health, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -74,9 +74,13 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         var tag = await client.Channel.BasicConsumeAsync("prints", autoAck: false, worker);
 
         await UntilAsync("logctl queues skip prints", "queues describe prints", "next");
+        Assert.Matches(@"groups?, [1-9]\d* with consumers", (await Logctl("health").TryAsync()).Output);
         await Logctl("queues skip prints --dead-letter kept --execute").RunAsync();
         await UntilAsync("0 0", "queues describe prints", "ready", "unacked");
-        Assert.Contains("""amqp.content_type=text/plain,pages=3,trays=["upper",true]""", await Logctl("queues peek kept").OutputAsync());
+        Assert.Contains(
+            """amqp.content_type=text/plain,pages=3,trays=["upper",true]""",
+            await Logctl("queues peek kept -o table").OutputAsync()
+        );
         await client.Channel.BasicCancelAsync(tag);
         Assert.Equal("prints 1", await ReadAsync("queues redrive kept --execute", "origin", "messages"));
         await UntilAsync("0", "queues describe kept", "ready");

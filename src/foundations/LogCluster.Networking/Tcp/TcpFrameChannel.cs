@@ -182,6 +182,8 @@ internal sealed class TcpFrameChannel : IFrameChannel
             );
         var size = _framing.BodyBytesOf(_header);
         var sizeMax = Math.Min(_restriction?.BytesMax ?? int.MaxValue, _options.FrameBytesMax) - keptBytes;
+        if (!_hasReceived && size > sizeMax && _header is [(byte)'A', (byte)'M', (byte)'Q', (byte)'P', ..])
+            throw new InvalidFrameException($"{Remote} uses AMQP, not the Kafka protocol. By default, Kafka uses port 9092 and AMQP 5672.");
         if (size < 0 || size > sizeMax)
             throw new InvalidFrameException($"The frame size {size} is not between 0 and {sizeMax}.");
         return size;

@@ -241,9 +241,18 @@ public sealed class ManagementClient(Cluster cluster)
 
     /// <summary>RabbitMQ has status 401 for a missing right.</summary>
     private static AdminException RefusalOf(int status, JsonNode? json) =>
-        new($"AMQP: {$"{json?["reason"]}".TrimEnd('.')}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other)
+        new($"AMQP: {Explain($"{json?["reason"]}")}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other)
         {
             Error = status == 401 ? ErrorCode.TopicAuthorizationFailed : ErrorCode.None,
+        };
+
+    /// <summary>Translates the identifiers that the management API returns for compatibility with RabbitMQ.</summary>
+    private static string Explain(string reason) =>
+        reason switch
+        {
+            "vhost_or_user_not_found" => "the virtual host or the user does not exist. Create both before you set permissions",
+            "vhost_not_found" => "the virtual host does not exist",
+            _ => reason.TrimEnd('.'),
         };
 
     private async Task<List<AmqpQueueStorage>> TryListStorageAsync(params string[] path)

@@ -16,6 +16,7 @@ public class AdminException(string message, AdminFault fault = AdminFault.Other)
 public enum AdminFault
 {
     Other,
+    CredentialsMissing,
     NoController,
     NoTransactionCoordinator,
     NoProducerId,

@@ -123,9 +123,10 @@ public sealed class BrokerConnection : IDisposable
             using var offer = await probe.SendAsync(new SaslHandshakeRequest { Mechanism = "" }, version: 1, RefusalTimeMax);
             if (offer.Body.ErrorCode != ErrorCode.UnsupportedSaslMechanism)
                 throw;
-            throw new NoBrokerException([
-                new LoginException($"{Address} requires a login with {string.Join(" or ", offer.Body.Mechanisms)}."),
-            ]);
+            throw new NoBrokerException(
+                [new LoginException($"{Address} requires a login with {string.Join(" or ", offer.Body.Mechanisms)}.")],
+                AdminFault.CredentialsMissing
+            );
         }
     }
 

@@ -423,10 +423,11 @@ public sealed class OtherClusterException(PeerAddress address, string clusterId,
 
 /// <summary>Thrown when no broker of the bootstrap list responds. That may change within seconds.</summary>
 /// <param name="faults">One for each address.</param>
-public sealed class NoBrokerException(IReadOnlyList<IOException> faults)
+public sealed class NoBrokerException(IReadOnlyList<IOException> faults, AdminFault kind = AdminFault.Other)
     : AdminException(
         (faults.All(fault => fault is LoginException) ? "" : "No broker responds: ")
-            + $"{string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}."
+            + $"{string.Join("; ", faults.Select(fault => fault.Message.TrimEnd('.')))}.",
+        kind
     )
 {
     /// <summary>True if the brokers respond, but the handshake or the login failed. Other clients may well get in.</summary>

@@ -81,7 +81,7 @@ public abstract record Finding
     public sealed record WrongAddress(WrongAdvertisedAddress Address) : Finding;
 
     /// <summary>A client keeps asking for metadata, and never comes to the address in it. It may only be a monitor.</summary>
-    public sealed record ClientStranded(string Host, string Listener, string GivenAddress) : Finding;
+    public sealed record ClientStranded(string Host, string Listener, string GivenAddress, bool UsesGateway) : Finding;
 
     public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
 

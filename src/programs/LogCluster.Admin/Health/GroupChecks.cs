@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
@@ -45,9 +46,26 @@ internal static class GroupChecks
         problems.AddRange(
             diagnosed.Where(group => group.Verdict.Condition >= Condition.Held).Select(group => new Finding.GroupUnwell(group))
         );
+        var consumed = diagnosed.Exists(group => group.Declared is not null) ? await WithAmqpConsumersAsync(admin) : [];
+        var activeCount = active.Union(groups.Where(group => consumed.Contains(group.Group))).Count();
         return (
-            new Finding.GroupsCounted(groups.Count, active.Count, diagnosed.Count(group => group.Verdict.Condition == Condition.Behind)),
+            new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Verdict.Condition == Condition.Behind)),
             problems
         );
+    }
+
+    /// <summary>Finds the share groups of queues with AMQP consumers, which are not group members.</summary>
+    private static async Task<HashSet<string?>> WithAmqpConsumersAsync(AdminClient admin)
+    {
+        try
+        {
+            var queues = await new ManagementClient(admin.Cluster).QueuesAsync(host: null);
+            return [.. queues.Where(queue => queue.Figures.Consumers > 0).Select(queue => queue.Group)];
+        }
+        catch (Exception e) when (e is AdminException or IOException)
+        {
+            // A missing count must not hide the findings about the groups.
+            return [];
+        }
     }
 }

@@ -8,6 +8,10 @@ public sealed record HealthCheck(string Area, Finding? Summary, IReadOnlyList<Fi
 {
     public bool IsHealthy => Problems.Count == 0;
 
+    /// <summary>True if the check could not run only because the caller lacks a permission.</summary>
+    public bool IsDenied =>
+        !IsHealthy && Problems.All(problem => problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial());
+
     /// <summary>The findings that deserve a look, but leave the cluster healthy.</summary>
     public IReadOnlyList<Finding> Warnings { get; init; } = [];
 }

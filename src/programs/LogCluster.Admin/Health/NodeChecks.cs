@@ -1,3 +1,4 @@
+using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol.Rpc;
 
@@ -108,7 +109,18 @@ public static class NodeChecks
         {
             var connection = await cluster.ConnectAsync(broker);
             var result = await connection.Rpc.CallAsync(RpcCalls.ListStrandedClients, new());
-            return result.Response?.Clients.ConvertAll(one => new Finding.ClientStranded(one.Host, one.Listener, one.GivenAddress)) ?? [];
+            if (result.Response?.Clients is not { Count: > 0 } clients)
+                return [];
+            var settings = await ConfigClient
+                .ReadAllAsync(connection, ResourceName.Broker(broker), "logcluster.gateway.listeners")
+                .IfAllowedAsync();
+            var gateways = settings?.FirstOrDefault()?.Value?.Split(',', StringSplitOptions.TrimEntries) ?? [];
+            return clients.ConvertAll(one => new Finding.ClientStranded(
+                one.Host,
+                one.Listener,
+                one.GivenAddress,
+                gateways.Contains(one.Listener, StringComparer.OrdinalIgnoreCase)
+            ));
         }
         catch (IOException)
         {

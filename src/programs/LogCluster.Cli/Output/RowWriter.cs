@@ -38,9 +38,15 @@ internal abstract class RowWriter : IDisposable
 /// </summary>
 internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowWriter
 {
+    private const int DetailWidth = 116;
+
     private readonly List<object?[]> _rows = [];
+    private readonly Dictionary<int, List<string>> _details = [];
 
     public override void Write(params object?[] values) => _rows.Add(values);
+
+    /// <summary>Prints indented, wrapped lines below the last row, for values that are too long for a column.</summary>
+    public void WriteBelow(List<string> details) => _details[_rows.Count] = details;
 
     public override void Dispose()
     {
@@ -67,12 +73,18 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
             )
             .ToList();
         var line = new StringBuilder();
-        foreach (var cells in lines)
+        foreach (var (index, cells) in lines.Index())
         {
             foreach (var (cell, (width, isRight)) in cells.Zip(layout))
                 line.Append(' ', isRight ? width - cell.Width : 0).Append(cell.Text).Append(' ', 2 + (isRight ? 0 : width - cell.Width));
             output.WriteLine(line.ToString().AsSpan().TrimEnd());
             line.Clear();
+            foreach (
+                var part in _details
+                    .GetValueOrDefault(index, [])
+                    .SelectMany(text => SafeText.Escape(text).EnumerateRunes().Chunk(DetailWidth))
+            )
+                output.WriteLine($"    {string.Concat(part)}");
         }
 
         output.Flush();

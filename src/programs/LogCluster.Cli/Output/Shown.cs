@@ -29,6 +29,15 @@ internal sealed record Shown(object? Value, string? Text = null, Tone Tone = Ton
 
     public static Shown Bytes(long? bytes, Tone tone = Tone.Plain) => new(bytes, bytes is null ? null : Units.Size(bytes.Value), tone);
 
+    /// <summary>The result of a pause or resume. JSON and CSV keep the values that scripts already parse.</summary>
+    public static Shown PauseOutcome(bool isPaused, bool hasChanged, string suffix = "") =>
+        isPaused ? new("held", "paused")
+        : hasChanged ? new("released", "resumed")
+        : new($"was not held{suffix}", $"was not paused{suffix}");
+
+    /// <summary>The status of a group or queue. A table shows the JSON value Held as Paused.</summary>
+    public static Shown Status(bool isBad, string status) => BadIf(isBad, status) with { Text = status == "Held" ? "Paused" : status };
+
     /// <summary>Shows a value in red if <paramref name="isBad"/>, and plain otherwise.</summary>
     public static Shown BadIf(bool isBad, object? value) => new(value, Tone: isBad ? Tone.Bad : Tone.Plain);
 }

@@ -27,8 +27,7 @@ internal static class ClusterApi
         new(
             check.Area,
             check.IsHealthy,
-            !check.IsHealthy
-                && check.Problems.All(problem => problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial()),
+            check.IsDenied,
             check.IsHealthy ? [RowOf(check.Summary)] : [.. check.Problems.Select(RowOf)],
             [.. check.Warnings.Select(RowOf)]
         );

@@ -199,7 +199,7 @@ internal static class RestoreCommand
         if (report.Problem.Length > 0)
             Say(context, $"The restore has stopped, because {report.Problem}. Repeat the command to go on.");
         if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Restored))
-            Say(context, "Retention, compaction and times to live wait there until you agree: logctl restore release");
+            Say(context, "Retention, compaction and times to live wait there until you agree: logctl restore resume");
     }
 
     private static Shown ActionOf(BackupResponse.RestoreItem item, bool isPreview) =>

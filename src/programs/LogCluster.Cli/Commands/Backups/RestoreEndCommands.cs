@@ -6,7 +6,7 @@ using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
 
-/// <summary>The two ends of a restore: <c>logctl restore release</c> and <c>logctl restore cancel</c>.</summary>
+/// <summary>The two ends of a restore: <c>logctl restore resume</c> and <c>logctl restore cancel</c>.</summary>
 internal static class RestoreEndCommands
 {
     private static readonly string[] ExpiryKeys = ["cleanup.policy", "retention.ms", "retention.bytes"];
@@ -14,16 +14,18 @@ internal static class RestoreEndCommands
     public static LogctlCommand Release(CommonOptions common)
     {
         var (names, execute) = (Parameter.Words("topic", "Restored topics or queues. Default: all."), ExecuteOption.Create());
-        return new LogctlCommand(
-            "release",
+        var command = new LogctlCommand(
+            "resume",
             "Lets retention, compaction and times to live work on restored topics again.",
-            "logctl restore release",
-            "logctl restore release --execute"
+            "logctl restore resume",
+            "logctl restore resume --execute"
         )
         {
             names,
             execute,
-        }.WithChange(common, async context =>
+        };
+        command.FormerName = "release";
+        return command.WithChange(common, async context =>
         {
             var waiting = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Unreleased;
             var topics = context.Get(names) is [] ? waiting : [];

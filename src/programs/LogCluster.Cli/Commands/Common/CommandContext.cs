@@ -1,6 +1,4 @@
 using System.CommandLine;
-using System.CommandLine.Help;
-using System.CommandLine.Invocation;
 using LogCluster.Admin;
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
@@ -180,10 +178,15 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 /// <summary>A command with examples for its help.</summary>
 internal sealed class LogctlCommand(string name, string description, params string[] examples) : Command(name, description)
 {
+    private Option<bool>? _confirmed;
+
     public IReadOnlyList<string> Examples { get; } = examples;
 
     /// <summary>A hint at the command that people often mean when they mistype this one; null for none.</summary>
     public string? Hint { get; set; }
+
+    /// <summary>An earlier name that still works, but does not appear in help or completions; null for none.</summary>
+    public string? FormerName { get; set; }
 
     /// <summary>Runs <paramref name="action"/>, whose result is the exit code. It is 1 if the output is incomplete.</summary>
     public LogctlCommand WithAction(CommonOptions common, Func<CommandContext, Task<int>> action) => With(common, async context =>
@@ -209,6 +212,8 @@ internal sealed class LogctlCommand(string name, string description, params stri
         {
             if (context.IsDryRun && execute is not null && context.Get(execute))
                 throw new WrongCommandLineException("Use --dry-run or --execute, not both.");
+            if (_confirmed is not null && !context.IsDryRun && !context.Get(_confirmed))
+                ExecuteOption.ConfirmOnTerminal(Description!);
             var exitCode = await action(context);
             context.NoteGaps();
             if (context.IsDryRun && execute is null)
@@ -219,6 +224,17 @@ internal sealed class LogctlCommand(string name, string description, params stri
 
     /// <summary>Runs an <paramref name="action"/> that changes the cluster. The exit code is 0 unless it fails.</summary>
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
+
+    /// <summary>
+    /// Prompts for confirmation on a terminal, unless <c>--execute</c> is given. Use it after <c>WithChange</c>, and only for deletions that
+    /// existing scripts run without <c>--execute</c>.
+    /// </summary>
+    public LogctlCommand WithConfirmation()
+    {
+        _confirmed = new("--execute") { Description = "Skip the confirmation prompt, which appears only on a terminal." };
+        Options.Add(_confirmed);
+        return this;
+    }
 
     private LogctlCommand With(CommonOptions common, Func<CommandContext, Task<int>> action)
     {
@@ -253,24 +269,4 @@ internal sealed class LogctlCommand(string name, string description, params stri
             await action(context);
             return ExitCode.Done;
         };
-}
-
-/// <summary>The usual help, followed by the examples of the command and the exit codes.</summary>
-internal sealed class ExamplesHelp(HelpAction usual) : SynchronousCommandLineAction
-{
-    public override int Invoke(ParseResult parseResult)
-    {
-        var result = usual.Invoke(parseResult);
-        var output = parseResult.InvocationConfiguration.Output;
-        if (parseResult.CommandResult.Command is LogctlCommand { Examples.Count: > 0 } command)
-        {
-            output.WriteLine("Examples:");
-            foreach (var example in command.Examples)
-                output.WriteLine($"  {example}");
-            output.WriteLine();
-        }
-
-        output.WriteLine("Exit codes: 0 done, 1 failed, incomplete or damage found, 2 wrong command line.");
-        return result;
-    }
 }

@@ -84,11 +84,28 @@ internal static class WaitOption
     }
 }
 
-/// <summary><c>--execute</c>: commands that cannot be undone only show their effect without it.</summary>
+/// <summary><c>--execute</c>: applies a change that is otherwise only previewed; see <see cref="Rule"/>.</summary>
 internal static class ExecuteOption
 {
+    public const string Rule = """
+        Commands that delete, move or overwrite data, or cannot be undone, only show a preview until you add --execute.
+        Commands that create or configure something apply immediately; preview them with --dry-run.
+        For compatibility with scripts, acls delete, context delete, exchanges unbind and cluster forget also run
+        without --execute, but then ask for confirmation on a terminal.
+        """;
+
     public static Option<bool> Create() =>
         new("--execute") { Description = "Makes the change. Without it the command only shows what would change." };
+
+    /// <summary>Throws <see cref="LogctlException"/> if the user declines. Never prompts if a standard stream is redirected.</summary>
+    public static void ConfirmOnTerminal(string description)
+    {
+        if (Console.IsInputRedirected || Console.IsOutputRedirected || Console.IsErrorRedirected)
+            return;
+        CommandContext.Errors.Write($"{description.Split(". ")[0].TrimEnd('.')}? This takes effect immediately. [y/N] ");
+        if (Console.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+            throw new LogctlException("Nothing was changed. Use --dry-run for a preview, or --execute to skip this prompt.");
+    }
 
     public static string Action(CommandContext context, Option<bool> execute, string verb) => context.Get(execute) ? verb : $"would {verb}";
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -58,15 +57,17 @@ internal static class HealthCommand
             {
                 var checks = await run();
                 exitCode = Show(context, checks);
-                if (checks.SelectMany(check => check.Problems).Any(IsDenial))
+                if (checks.Any(check => check.IsDenied))
                     await context.NoteOnlyPermissionsAsync();
             });
             return exitCode;
         });
     }
 
-    private static bool IsDenial(Finding problem) =>
-        problem is Finding.CheckFailed { Cause: AdminException cause } && cause.Error.IsDenial();
+    private static Shown StateOf(HealthCheck check) =>
+        check.IsHealthy ? new("ok", Tone: Tone.Good)
+        : check.IsDenied ? new("no access")
+        : new("PROBLEM", Tone: Tone.Bad);
 
     private static async Task<IReadOnlyList<HealthCheck>> RunAsync(CommandContext context, int? stopping, double diskPercentMax)
     {
@@ -130,7 +131,7 @@ internal static class HealthCommand
                 continue;
             }
 
-            rows.Write(check.Area, check.IsHealthy ? new Shown("ok", Tone: Tone.Good) : new Shown("PROBLEM", Tone: Tone.Bad), details[0]);
+            rows.Write(check.Area, StateOf(check), details[0]);
             details[1..].ForEach(detail => rows.Write("", "", detail));
             foreach (var warning in check.Warnings)
                 rows.Write("", new Shown("warning", Tone: Tone.Warning), FindingText.Of(warning));

@@ -41,7 +41,7 @@ internal static class BacklogCommand
             var running = await work.FindAsync();
             if (running is null && context.Get(cancel))
                 throw new LogctlException(
-                    $"No fan-out of {context.Get(name)} in {context.Get(topic)} has begun. If the group is held: logctl groups release"
+                    $"No fan-out of {context.Get(name)} in {context.Get(topic)} has begun. If the group is held: logctl groups resume"
                 );
             if (running is null && context.Get(partitions) < 1)
                 throw new WrongCommandLineException("--partitions is required, with the number of consumers that will drain the backlog.");

@@ -311,14 +311,14 @@ internal static class GroupsDeleteCommand
     }
 }
 
-/// <summary><c>logctl groups hold</c> and <c>release</c>: pause the members of a group, and let them go on.</summary>
+/// <summary><c>logctl groups pause</c> and <c>resume</c>, with their former names <c>hold</c> and <c>release</c>.</summary>
 internal static class GroupsHoldCommand
 {
     public static LogctlCommand Hold(CommonOptions common) =>
-        Create(common, "hold", "Takes all partitions from the members, which wait without an error. Its offsets can then be changed.");
+        Create(common, "pause", "Takes all partitions from the members, which wait without an error. Its offsets can then be changed.");
 
     public static LogctlCommand Release(CommonOptions common) =>
-        Create(common, "release", "Ends a hold: the members go on from the committed offsets.");
+        Create(common, "resume", "Ends a hold: the members go on from the committed offsets.");
 
     private static LogctlCommand Create(CommonOptions common, string verb, string description)
     {
@@ -329,24 +329,22 @@ internal static class GroupsHoldCommand
             "Where the group goes on in partitions that have records but no commit: earliest, or latest for their present end."
         );
         var command = new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name };
-        if (verb == "hold")
+        command.FormerName = verb == "pause" ? "hold" : "release";
+        if (verb == "pause")
             command.Options.Add(uncommitted);
         return command.WithChange(common, async context =>
         {
             var position = context.Get(uncommitted) is { } typed ? TypedPosition.Parse(uncommitted.Name, typed) : null;
             var group = await context.Queues.GroupAsync(context.Get(name));
             var hold = new GroupHold(context.Admin, group);
-            var plan = await hold.PlanAsync(isHeld: verb == "hold", position);
+            var plan = await hold.PlanAsync(isHeld: verb == "pause", position);
             context.Warn(plan.Warnings);
             if (context.OnlyPreviews($"{verb} group {group}"))
                 return;
             var hasChanged = await hold.ApplyAsync(plan);
-            var outcome =
-                plan.IsHeld ? "held"
-                : hasChanged ? "released"
-                : $"was not held, and is {(await context.Admin.Groups.DescribeAsync(group)).State}";
+            var state = plan.IsHeld || hasChanged ? "" : $", and is {(await context.Admin.Groups.DescribeAsync(group)).State}";
             using var rows = context.Rows("group", "action");
-            rows.Write(group, outcome);
+            rows.Write(group, Shown.PauseOutcome(plan.IsHeld, hasChanged, state));
         });
     }
 }

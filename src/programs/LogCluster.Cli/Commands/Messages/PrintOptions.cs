@@ -53,6 +53,7 @@ internal sealed class PrintOptions(RecordFormat byDefault)
             : BytesInJson.TextIfPossible;
         return new RecordPrinter(FormatOf(context), TemplateOf(context), context.Output, context.Get(Keys), bytes)
         {
+            FoldsLongCells = !context.HasFormat && !context.IsGiven(Format),
             IsHex = context.Get(Hex),
             Schemas = context.Get(NoDecode) ? null : context.Admin.Schemas,
         };

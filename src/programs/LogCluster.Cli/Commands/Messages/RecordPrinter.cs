@@ -12,6 +12,8 @@ namespace LogCluster.Cli.Commands.Messages;
 /// <summary>Prints records one by one. Dispose ends the output. Belongs to one command.</summary>
 internal sealed class RecordPrinter : IDisposable
 {
+    private const int CellLengthMax = 32;
+
     private static readonly string[] Columns = ["topic", "partition", "offset", "time", "key", "value", "headers"];
 
     private readonly RecordFormat _format;
@@ -37,6 +39,9 @@ internal sealed class RecordPrinter : IDisposable
 
     /// <summary>Prints keys, values and the values of headers as hexadecimal digits.</summary>
     public bool IsHex { get; init; }
+
+    /// <summary>Keeps a table narrow by printing long keys, values and headers below their row.</summary>
+    public bool FoldsLongCells { get; init; }
 
     /// <summary>Null prints the bytes of records that have a schema.</summary>
     public RecordSchemas? Schemas { get; init; }
@@ -104,19 +109,36 @@ internal sealed class RecordPrinter : IDisposable
                 PrintJson(record, decoded);
                 break;
             default:
-                _rows!.Write(
-                    record.Partition.Topic,
-                    record.Partition.Partition,
-                    record.Offset,
-                    TimeText.ToIso(record.TimestampMs),
-                    Text(record.Key),
-                    Text(record.Value),
-                    ShowHeaders(record.Headers)
-                );
+                PrintRow(record);
                 break;
         }
 
         _any = true;
+    }
+
+    private void PrintRow(ConsumedRecord record)
+    {
+        var table = FoldsLongCells ? _rows as TableRowWriter : null;
+        var (key, value, headers) = (Text(record.Key), Text(record.Value), ShowHeaders(record.Headers));
+        var details = new List<string>();
+        _rows!.Write(
+            record.Partition.Topic,
+            record.Partition.Partition,
+            record.Offset,
+            TimeText.ToIso(record.TimestampMs),
+            Fold("key", new(key, key)),
+            Fold("value", new(value, value)),
+            Fold("header", headers)
+        );
+        table?.WriteBelow(details);
+
+        Shown Fold(string title, Shown cell)
+        {
+            if (table is null || cell.Text is not { Length: > CellLengthMax } text)
+                return cell;
+            details.AddRange((cell.Value as List<string> ?? [text]).Select(item => $"{title}: {item}"));
+            return new("(below)");
+        }
     }
 
     private static byte[]? Hex(byte[]? bytes) => bytes is null ? null : Encoding.ASCII.GetBytes(Convert.ToHexStringLower(bytes));

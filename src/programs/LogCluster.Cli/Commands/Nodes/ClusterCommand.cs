@@ -23,7 +23,7 @@ internal static class ClusterCommand
             ClusterCheckCommand.Create(common),
             ClusterLogdirsCommand.Create(common),
             ClusterDrainCommand.Create(common),
-            ClusterForgetCommand.Create(common),
+            ClusterForgetCommand.Create(common).WithConfirmation(),
             ClusterFinalizeCommand.Create(common),
             ClusterAdoptStoreCommand.Create(common),
         };

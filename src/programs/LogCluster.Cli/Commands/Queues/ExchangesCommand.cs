@@ -24,7 +24,7 @@ internal static class ExchangesCommand
             CreateOne(common),
             Describe(common),
             Bind(common, adds: true),
-            Bind(common, adds: false),
+            Bind(common, adds: false).WithConfirmation(),
             Pending(common),
             Cancel(common),
         };

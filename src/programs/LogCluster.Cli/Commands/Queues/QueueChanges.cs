@@ -133,8 +133,9 @@ internal static class QueueChanges
                 execute,
                 plan.Targets is [] ? "skip" : $"skip into {kept ?? string.Join(", ", plan.Targets)}"
             );
+            var shown = new Shown(action, plan.Targets is [] ? ExecuteOption.Action(context, execute, "discard") : action);
             using (var rows = context.Rows("queue", "record", "value", "action"))
-                rows.Write(queue.Name, record.Address, Excerpt.Of(RecordPrinter.Text(record.ReadableValue) ?? ""), action);
+                rows.Write(queue.Name, record.Address, Excerpt.Of(RecordPrinter.Text(record.ReadableValue) ?? ""), shown);
             ExecuteOption.Remind(context, execute, plan.Warnings);
         });
     }
@@ -220,9 +221,9 @@ internal static class QueueChanges
     public static LogctlCommand Hold(CommonOptions common, bool isHeld)
     {
         var (verb, description) = isHeld
-            ? ("hold", "Stops the deliveries of a queue. Its consumers wait without an error, and publishers go on.")
-            : ("release", "Ends a hold.");
-        var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs");
+            ? ("pause", "Stops the deliveries of a queue. Its consumers wait without an error, and publishers go on.")
+            : ("resume", "Ends a hold.");
+        var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs") { FormerName = isHeld ? "hold" : "release" };
         return command.WithQueueChange(common, async (context, queue) =>
         {
             var hold = new GroupHold(context.Admin, queue.RequireGroup());
@@ -231,12 +232,7 @@ internal static class QueueChanges
                 return;
             var hasChanged = await hold.ApplyAsync(plan);
             using var rows = context.Rows("queue", "action");
-            rows.Write(
-                queue.Name,
-                isHeld ? "held"
-                    : hasChanged ? "released"
-                    : "was not held"
-            );
+            rows.Write(queue.Name, Shown.PauseOutcome(isHeld, hasChanged));
         });
     }
 

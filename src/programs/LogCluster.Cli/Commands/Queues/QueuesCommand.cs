@@ -19,7 +19,7 @@ internal static class QueuesCommand
     [
         "queue",
         "vhost",
-        "verdict",
+        "verdict|status",
         "ready",
         "unacked",
         "consumers",
@@ -74,7 +74,7 @@ internal static class QueuesCommand
                 );
                 using (var rows = context.List("No queues.", Columns))
                     queues.ForEach(queue => rows.Write(CellsOf(queue)));
-                if (queues.Exists(queue => queue is { Group: not null, Diagnosed: null }))
+                if (queues.Exists(IsStatusHidden))
                     await context.NoteOnlyPermissionsAsync();
             }));
     }
@@ -246,11 +246,19 @@ internal static class QueuesCommand
         return (await sample()).ConvertAll(queue => queue.WithRatesSince(former.GetValueOrDefault((queue.Vhost, queue.Name))));
     }
 
+    private static bool IsStatusHidden(QueueInfo queue) => queue is { Group: not null, Diagnosed: null, Figures.Ready: not null };
+
+    private static Shown StatusOf(QueueInfo queue)
+    {
+        var status = Shown.Status(QueueText.IsProblem(queue), QueueText.ConditionOf(queue));
+        return IsStatusHidden(queue) ? status with { Text = "(no access)" } : status;
+    }
+
     private static object?[] CellsOf(QueueInfo queue) =>
         [
             queue.Name,
             queue.Vhost,
-            Shown.BadIf(QueueText.IsProblem(queue), QueueText.ConditionOf(queue)),
+            StatusOf(queue),
             queue.Figures.Ready,
             queue.Figures.Unacknowledged,
             queue.Figures.Consumers,

@@ -19,7 +19,7 @@ internal static class AclsCommand
         {
             List(common),
             Add(common),
-            Delete(common),
+            Delete(common).WithConfirmation(),
             Check(common),
         };
 

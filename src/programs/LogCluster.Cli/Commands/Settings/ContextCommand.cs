@@ -64,21 +64,20 @@ internal static class ContextCommand
                     file.Write();
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local")
-            {
-                name,
-            }.WithChange(common, context =>
-            {
-                var file = ContextFile.Read(common.ContextPath(context));
-                file.AddressesOf(context.Get(name));
-                file.Contexts.Remove(context.Get(name));
-                file.ClientFiles.Remove(context.Get(name));
-                if (file.Current == context.Get(name))
-                    file.Current = null;
-                if (!context.OnlyPreviews($"delete context {context.Get(name)} from {file.FilePath}"))
-                    file.Write();
-                return Task.CompletedTask;
-            }),
+            new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local") { name }
+                .WithChange(common, context =>
+                {
+                    var file = ContextFile.Read(common.ContextPath(context));
+                    file.AddressesOf(context.Get(name));
+                    file.Contexts.Remove(context.Get(name));
+                    file.ClientFiles.Remove(context.Get(name));
+                    if (file.Current == context.Get(name))
+                        file.Current = null;
+                    if (!context.OnlyPreviews($"delete context {context.Get(name)} from {file.FilePath}"))
+                        file.Write();
+                    return Task.CompletedTask;
+                })
+                .WithConfirmation(),
         };
     }
 }

@@ -56,7 +56,7 @@ export function Topic({ topic }: { topic: string }) {
                   ...(remoteBytes === null ? { Size: asSize(bytes) } : { "On disk": asSize(bytes), "In the bucket": asSize(remoteBytes) }),
                   Partitions: partitions.length,
                   Replicas: partitions[0]?.replicas.length,
-                  ...retentionOf(config ?? []),
+                  ...retentionOf(config ?? [], queues.some((queue) => queue.group === topic)),
                 }}
               />
             </div>
@@ -79,12 +79,13 @@ export function Topic({ topic }: { topic: string }) {
   );
 }
 
-function retentionOf(config: Schemas["ConfigRow"][]) {
+function retentionOf(config: Schemas["ConfigRow"][], belongsToQueue: boolean) {
   const [policy, time, size] = ["cleanup.policy", "retention.ms", "retention.bytes"].map((key) => config.find((row) => row.key === key));
   if (!policy || !time || !size) return { Retention: "–", "Limit for a partition": "–" };
   const [deletes, compacts] = ["delete", "compact"].map((word) => policy.value?.includes(word));
+  const unlimited = belongsToQueue ? "Managed by the queue" : "Forever";
   return {
-    Retention: deletes && time.value !== "-1" ? `${time.shown}${compacts ? ", compacted" : ""}` : compacts ? "Compacted" : "Forever",
+    Retention: deletes && time.value !== "-1" ? `${time.shown}${compacts ? ", compacted" : ""}` : compacts ? "Compacted" : unlimited,
     "Limit for a partition": deletes && Number(size.value) >= 0 ? asSize(Number(size.value)) : "None",
   };
 }
