@@ -42,7 +42,7 @@ public sealed class CommandLineTests
         (await logctl.RunAsync("context set prod 127.0.0.1:1,127.0.0.1:2")).Succeeded();
         (await logctl.RunAsync("context set local 127.0.0.1:3")).Succeeded();
         (await logctl.RunAsync("context set odd 127.0.0.1:port")).Failed(2, "is not HOST:PORT");
-        (await logctl.RunAsync("context set a/b 127.0.0.1:3")).Failed(2, "is not a name");
+        (await logctl.RunAsync("context set a/b 127.0.0.1:3")).Failed(2, "is not a valid context name");
         (await logctl.RunAsync("topics list")).Failed(1, "127.0.0.1:2");
         (await logctl.RunAsync("topics list --context local")).Failed(1, "127.0.0.1:3");
         (await logctl.RunAsync("context use local")).Succeeded();
@@ -55,12 +55,12 @@ public sealed class CommandLineTests
         );
         (await logctl.RunAsync("context use lokal")).Failed(2, "Did you mean local?");
         (await logctl.RunAsync("context delete local")).Succeeded();
-        (await logctl.RunAsync("topics list")).Failed(1, "No context is chosen");
+        (await logctl.RunAsync("topics list")).Failed(1, "No context is selected");
     }
 
     [Theory]
     [InlineData("--bootstrap host:port topics list", "host:port is not HOST:PORT")]
-    [InlineData("--bootstrap , topics list", "names no broker")]
+    [InlineData("--bootstrap , topics list", "contains no broker")]
     [InlineData("--context /nonexistent/file topics list", "no such file")]
     [InlineData("frobnicate", "frobnicate")]
     [InlineData("orders --help", "logctl has no command orders.")]
@@ -68,10 +68,10 @@ public sealed class CommandLineTests
     [InlineData("help toppics", "Did you mean topics?")]
     [InlineData("queues unhold jobs", "Did you mean resume?")]
     [InlineData("queues get jobs", "Did you mean peek?")]
-    [InlineData("queues create", "name the queue.")]
+    [InlineData("queues create", "specify the queue.")]
     [InlineData("topics create t --partitions abc", "--partitions abc: use a whole number, such as 3.")]
     [InlineData("topics create t --replicas 99999", "--replicas 99999: that is too large; use a whole number, such as 3.")]
-    [InlineData("topics create t --partitions", "--partitions needs a value, such as 3.")]
+    [InlineData("topics create t --partitions", "--partitions requires a value, such as 3.")]
     [InlineData("topics create t --if-absent=maybe", "--if-absent takes no value.")]
     [InlineData("topics list --timeout soon", "--timeout soon: use a duration from 1s to 1h, such as 5s.")]
     [InlineData("health --disk-full 95%", "--disk-full 95%: use a number, such as 95.")]
@@ -85,10 +85,10 @@ public sealed class CommandLineTests
     [InlineData("rebalance --throttle fast", "--throttle fast: use a size such as 50MB.")]
     [InlineData("produce t --acks some", "--acks some: valid values are all, 1 and 0.")]
     [InlineData("groups list --state Stabel", "--state Stabel: use Stable, Empty,")]
-    [InlineData("partitions elect-leader --unclean --execute", "--unclean may lose records: name the partitions, or use --all.")]
+    [InlineData("partitions elect-leader --unclean --execute", "--unclean may lose records: specify the partitions, or use --all.")]
     [InlineData("topics --delete --topic t --dry-run=true", "Use --dry-run or --execute, not both.")]
     [InlineData("topics create t -p 3", "has no option -p.")]
-    [InlineData("partitions elect-leader orders --all", "Name the partitions or use --all, but not both.")]
+    [InlineData("partitions elect-leader orders --all", "Specify the partitions or use --all, but not both.")]
     [InlineData("partitions elect-leader --election-type best", "--election-type best: use preferred or unclean.")]
     [InlineData("completion fish", "use bash or zsh")]
     [InlineData("offsets reset g --to 2h", "Specify the partitions: --topic orders")]

@@ -69,7 +69,7 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
             $"{Path.GetDirectoryName(Executables.Server)}:{Environment.GetEnvironmentVariable("PATH")}"
         );
         Assert.EndsWith(
-            "without effect: num.io.threads",
+            "ignored settings: num.io.threads",
             (await logctl.LinesAsync($"migrate check {directory.Write("good.properties", "num.io.threads=4")}"))[^1],
             StringComparison.Ordinal
         );
@@ -94,5 +94,5 @@ public sealed class OnKafkaTests(KafkaNode kafka) : IClassFixture<KafkaNode>
         InspectionScenarios.A_member_that_hangs_is_named(Logctl, kafka.Bootstrap, kafka.NewName("hung"));
 
     [KafkaToolsFact]
-    public async Task A_hold_says_that_it_needs_LogCluster() => (await Logctl.RunAsync("groups hold any")).Failed(1, "needs LogCluster");
+    public async Task A_hold_says_that_it_needs_LogCluster() => (await Logctl.RunAsync("groups hold any")).Failed(1, "requires LogCluster");
 }

@@ -116,7 +116,7 @@ public sealed class RemediesTests
     {
         Assert.Equal("all 259 partitions have a leader", FindingText.Of(new Finding.LeadersElected(259)));
         Assert.Equal("both exchanges deliver on time", FindingText.Of(new Finding.ExchangesOnTime(2)));
-        Assert.Equal("1 group, 1 with members", FindingText.Of(new Finding.GroupsCounted(1, 1, 0)));
+        Assert.Equal("1 group, 1 with consumers", FindingText.Of(new Finding.GroupsCounted(1, 1, 0)));
     }
 
     private static string ButtonsOf(Condition condition)

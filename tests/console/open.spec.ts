@@ -36,8 +36,8 @@ test("an empty cluster says so, and its list stays live with 10,000 topics", asy
     exchanges: "No exchanges.",
     queues: "No queues.",
     transactions: "No transactional producers.",
-    access: "Every user may do everything.",
-    topics: "Create the first one.",
+    access: "Authorization is disabled.",
+    topics: "Create a topic to get started.",
   };
   for (const [path, sentence] of Object.entries(sentences)) {
     await page.goto(`/${path}`);
@@ -133,7 +133,7 @@ test("logctl console serves Apache Kafka, to the holder of its token", async ({ 
     await button(page, "Reset offsets").click();
     await confirm(page, "Reset", "billing");
     await expect(rows(page, "Partitions").getByRole("cell").nth(1)).toHaveText("1");
-    await expect(button(page, "Hold")).toBeHidden();
+    await expect(button(page, "Pause")).toBeHidden();
   } finally {
     await kafka("kill");
   }
@@ -252,10 +252,10 @@ test("an AMQP queue is helped past its poison message, which comes back after th
   await inspect(page, "poison-letter");
   await page.keyboard.press("Escape");
   isFixed = true;
-  await button(page, "Send the dead letters back").click();
+  await button(page, "Redrive dead letters").click();
   await expect(rows(page, "Preview")).toHaveText([/invoices/, /invoices/]);
   await inspect(page, "poison-redrive");
-  await submit(page, "Send back");
+  await submit(page, "Start redrive");
   await expect.poll(() => handled).toEqual(["first", "last", "invalid", "poison"]);
   await expect(page.getByText("No messages.")).toBeVisible();
 
@@ -330,9 +330,9 @@ test("a running group is helped past its poison record, which is then retried al
   await page.getByText("2 dead letters are waiting").getByRole("link").click();
   await page.getByRole("link", { name: "Browse its messages" }).click();
   await button(page, "0:1").click();
-  await button(page, "Retry in its origin").click();
-  await submit(page, "Send back");
-  await button(page, "Retry in its origin").click();
+  await button(page, "Redrive to origin").click();
+  await submit(page, "Start redrive");
+  await button(page, "Redrive to origin").click();
   await expect(dialog(page)).toContainText("Nothing is left");
   expect(await cluster.logctl("consume orders")).toBe("first\npoison\nlast\npoison\n");
   await page.goto("/");
@@ -504,7 +504,7 @@ test("a user logs in at a real provider of OpenID Connect, and returns to the sa
     cluster.startAlone("logcluster.console.listener=127.0.0.1:7292", `logcluster.console.oidc.issuer=${issuer}`);
     await cluster.waitFor(/The console listens/);
     await page.goto("/login?code=of-a-stranger&state=guessed");
-    await expect(page.getByRole("alert")).toContainText("began elsewhere");
+    await expect(page.getByRole("alert")).toContainText("started elsewhere");
     await page.goto("/topics?search=x");
     await button(page, "Log in with single sign-on").click();
     await page.locator("[name=login]").fill("alice");

@@ -145,11 +145,11 @@ test("a group is held, reset, restored and released", async ({ page }) => {
   await open(page, "/group?name=billing");
   await expect(rows(page, "Members")).toContainText("shop");
   await button(page, "Reset offsets").click();
-  await expect(dialog(page)).toContainText("or hold the group");
+  await expect(dialog(page)).toContainText("or pause the group");
   await page.keyboard.press("Escape");
-  await button(page, "Hold").click();
-  await submit(page, "Hold");
-  await expect(page.getByText("billing is held")).toBeVisible();
+  await button(page, "Pause").click();
+  await submit(page, "Pause");
+  await expect(page.getByText("billing is paused")).toBeVisible();
   const offsets = () => cluster.logctl("offsets export billing");
   const before = await offsets();
 
@@ -167,8 +167,8 @@ test("a group is held, reset, restored and released", async ({ page }) => {
   await button(page, "Undo").click();
   await confirm(page, "Undo", "billing");
   expect(await offsets()).toBe(before);
-  await button(page, "Release the group").click();
-  await submit(page, "Release");
+  await button(page, "Resume the group").click();
+  await submit(page, "Resume");
   await expect.poll(offsets).not.toBe(before);
 });
 
@@ -193,7 +193,7 @@ test("the dead letters of a queue are counted and redriven once", async ({ page 
   await expect(rows(page, "Dead letters")).toContainText(/reject/i);
   await inspect(page, "dead-letters");
   await button(page, "Redrive").click();
-  await submit(page, "Send back");
+  await submit(page, "Start redrive");
   await expect(button(page, "Redrive")).toBeHidden();
   expect(await cluster.logctl("consume mails")).toBe("poison\npoison\n");
   await cluster.logctl("consume mails --share-group mailers --count 1");
@@ -237,7 +237,7 @@ test("a user gets exactly the rights of its ACLs", async ({ page, browser }) => 
   await submit(page, "Save", { Name: "guest", Password: "pä,ss=" });
   const guest = await browser.newPage();
   await open(guest, "/", "guest", "pä,ss=");
-  await expect(guest.getByText("You may see only a part")).toBeVisible();
+  await expect(guest.getByText("Your permissions cover only part")).toBeVisible();
   await inspect(guest, "without-rights");
   const read = async (path: string) => (await guest.request.get(`/api/${path}`)).json();
   await page.request.get("/api/topics");
@@ -260,7 +260,7 @@ test("a user gets exactly the rights of its ACLs", async ({ page, browser }) => 
   await cluster.waitFor(/User:guest at \S+ is denied delete on topic\/orders/);
 
   await button(page, "Set quota").click();
-  await submit(page, "Save", { User: "guest", "Limit on each broker": "1000000" });
+  await submit(page, "Save", { User: "guest", "Limit per broker": "1000000" });
   await expect(rows(page, "Quotas")).toContainText("1,000,000");
   await inspect(page, "access");
   await button(page, "Remove").click();

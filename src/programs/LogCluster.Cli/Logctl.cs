@@ -61,7 +61,7 @@ internal static class Logctl
             // For a word too many, the parser also reports other errors, which add nothing.
             var extra =
                 parsed.UnmatchedTokens.Count > 0
-                    ? $"{TypedWords.PathOf(command)} does not take the word {parsed.UnmatchedTokens[0]}."
+                    ? $"{TypedWords.PathOf(command)} does not accept the argument {parsed.UnmatchedTokens[0]}."
                     : null;
             await Console.Error.WriteLineAsync(
                 (MissingArgument(parsed) ?? extra ?? WrongValue.Describe(parsed.Errors[0]) ?? parsed.Errors[0].Message)
@@ -104,7 +104,7 @@ internal static class Logctl
         var missing = command.Arguments.FirstOrDefault(argument =>
             argument.Arity.MinimumNumberOfValues > 0 && parsed.GetResult(argument) is null or { Tokens.Count: 0 }
         );
-        return missing is null || parsed.UnmatchedTokens.Count > 0 ? null : $"{TypedWords.PathOf(command)}: name the {missing.Name}.";
+        return missing is null || parsed.UnmatchedTokens.Count > 0 ? null : $"{TypedWords.PathOf(command)}: specify the {missing.Name}.";
     }
 }
 
@@ -114,7 +114,7 @@ internal static class CommandTree
     public static RootCommand Create()
     {
         var common = new CommonOptions();
-        var root = new RootCommand("Administers LogCluster, or any cluster that speaks Apache Kafka's protocol.");
+        var root = new RootCommand("Administer LogCluster or any Kafka-compatible cluster.");
         common.AddTo(root);
         CommandSection[] sections =
         [

@@ -13,7 +13,10 @@ internal static class EmbeddedPages
         var (assembly, response) = (typeof(EmbeddedPages).Assembly, context.Response);
         var name = Array.Find(assembly.GetManifestResourceNames(), name => $"/{name}" == context.Request.Path.Value) ?? Index;
         await using var file = assembly.GetManifestResourceStream(name)
-            ?? throw new RefusedException(StatusCodes.Status404NotFound, "This program was built without its pages. Run: make console");
+            ?? throw new RefusedException(
+                StatusCodes.Status404NotFound,
+                "This binary was built without the console pages. Run: make console"
+            );
         response.ContentType = Path.GetExtension(name) switch
         {
             ".js" => "text/javascript",

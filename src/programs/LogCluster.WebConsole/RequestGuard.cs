@@ -56,11 +56,14 @@ internal sealed class RequestGuard(SessionTable sessions, ConsoleSettings settin
         var request = context.Request;
         // A page of another origin can send this header only after a preflight, which is never granted.
         if (!HttpMethods.IsGet(request.Method) && request.Headers.XRequestedWith.Count == 0)
-            throw new RefusedException(StatusCodes.Status403Forbidden, "This call needs the header X-Requested-With, with any value.");
+            throw new RefusedException(
+                StatusCodes.Status403Forbidden,
+                "This request requires the header X-Requested-With, with any value."
+            );
         if (CrossSite.IsDeclared(request))
-            throw new RefusedException(StatusCodes.Status403Forbidden, "Other sites may not call the console.");
+            throw new RefusedException(StatusCodes.Status403Forbidden, "The console rejects cross-site requests.");
         if (context.GetEndpoint() is not { } call)
-            throw new RefusedException(StatusCodes.Status404NotFound, "There is no such call. /openapi.json lists them.");
+            throw new RefusedException(StatusCodes.Status404NotFound, "There is no such endpoint. See /openapi.json.");
         if (call.Metadata.Contains(Exemption.NeedsNoLogin))
             return;
         var session = await sessions.FindAsync(context) ?? throw new RefusedException(StatusCodes.Status401Unauthorized, "Log in first.");

@@ -23,28 +23,28 @@ public static class Advice
                 AdminFault.NoController or AdminFault.NoTransactionCoordinator or AdminFault.QueuesUnavailable =>
                     $"{e.Message} See: logctl health",
                 AdminFault.CredentialsMissing => $"{e.Message} Add --user NAME, or --command-config FILE.",
-                AdminFault.NoRegistry => $"{e.Message} To use another one: --schema-registry URL",
-                AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 needs none. See: logctl health",
+                AdminFault.NoRegistry => $"{e.Message} To use another registry: --schema-registry URL",
+                AdminFault.NoProducerId => $"{e.Message.TrimEnd('.')}; --acks 1 does not require one. See: logctl health",
                 AdminFault.InSyncReplicaLost => $"{e.Message} --acks 1 waits only for the leader, and can lose records.",
                 AdminFault.DamagedRecords when e.NextReadable is var (id, offset) =>
                     $"{e.Message} To read what follows: --partition {id.Partition} --from {offset}",
                 AdminFault.DamagedRecords => $"{e.Message} To read what follows, use a higher --from.",
                 AdminFault.MovesUnfinished =>
-                    $"{e.Message} To go on, run the same command again. Running moves continue and stay throttled: "
-                        + "logctl partitions moves lists them, and logctl partitions move --cancel stops them.",
-                AdminFault.FanOutBroken => $"{e.Message} End it: logctl backlog fan-out --cancel",
-                AdminFault.GroupNotHeld => $"{e.Message} Or let them wait meanwhile: logctl groups pause",
-                AdminFault.PositionUnknown =>
-                    $"{e.Message} Say where it is to go on: logctl groups pause --uncommitted earliest, or latest",
-                AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the move: logctl partitions move --help",
+                    $"{e.Message} To resume, run the same command again. Ongoing reassignments continue and stay throttled: logctl "
+                        + "partitions moves lists them, and logctl partitions move --cancel stops them.",
+                AdminFault.FanOutBroken => $"{e.Message} Cancel the fan-out: logctl backlog fan-out --cancel",
+                AdminFault.GroupNotHeld => $"{e.Message} Or pause the group: logctl groups pause",
+                AdminFault.PositionUnknown => $"{e.Message} Specify where to resume: logctl groups pause --uncommitted earliest, or latest",
+                AdminFault.MoveTargetLost => $"{e.Message} Start the broker, or cancel the reassignment: logctl partitions move --help",
                 AdminFault.OriginUnknown => $"{e.Message} Add --target, or select others with --origin.",
                 AdminFault.LettersUnnamed => $"{e.Message} See: logctl queues move --help",
-                AdminFault.OriginUnconfirmed => $"{e.Message} Name each origin that you expect with --origin.",
-                AdminFault.KeyPartitionUnknown => $"{e.Message} Name the partition; logctl produce takes --partition or --partitioner.",
+                AdminFault.OriginUnconfirmed => $"{e.Message} Specify each expected origin with --origin.",
+                AdminFault.KeyPartitionUnknown =>
+                    $"{e.Message} Specify the partition; logctl produce accepts --partition or --partitioner.",
                 AdminFault.UserExists => $"{e.Message} See: logctl users password --help",
                 AdminFault.UserUnknown => $"{e.Message} See: logctl users list",
                 AdminFault.QueueUnknown => $"{e.Message} See: logctl queues list",
-                AdminFault.QueueAmbiguous => $"{e.Message} Name one with --vhost; a share group has the empty one.",
+                AdminFault.QueueAmbiguous => $"{e.Message} Select one with --vhost; use '' for a share group.",
                 AdminFault.AclUnknown => $"{e.Message} See: logctl acls list",
                 _ when e is NoBrokerException && e.Message.Contains("credentials are not valid", StringComparison.Ordinal) =>
                     $"{e.Message} For a user imported with a RabbitMQ password hash, add --sasl-mechanism PLAIN, "
@@ -52,8 +52,9 @@ public static class Advice
                 _ when e.Error.IsDenial() && e.Message.Contains($"group {GroupSample.RedrivePrefix}", StringComparison.OrdinalIgnoreCase) =>
                     $"{e.Message}\nA redrive stores its progress in that group, and requires read permission on it. "
                         + $"An administrator can grant it: logctl acls add USER read 'group/{GroupSample.RedrivePrefix}*'",
-                _ when e is HeldForFanOutException held => $"{e.Message} Go on with it, or add --cancel: "
-                    + $"logctl backlog fan-out {SafeText.Quote(held.Group)} {held.Topic} --execute",
+                _ when e is HeldForFanOutException held =>
+                    $"{e.Message} Resume the fan-out, or add --cancel: logctl backlog fan-out {SafeText.Quote(held.Group)} "
+                        + $"{held.Topic} --execute",
                 _ when e is KnownTransactionException known => $"{e.Message.TrimEnd('.')}: logctl txn abort {SafeText.Quote(known.Id)}",
                 _ => e.Message,
             };
@@ -64,7 +65,7 @@ public static class Advice
     {
         var sentences = gaps
             .GroupsReadFromReplicas.Select(group =>
-                $"{group.Cause.Message} The committed offsets are those that broker {group.Replica} has copied."
+                $"{group.Cause.Message} The committed offsets were read from the replica on broker {group.Replica}."
             )
             .Distinct(StringComparer.Ordinal)
             .Order(StringComparer.Ordinal)
@@ -90,9 +91,9 @@ public static class Advice
         {
             OfflineKind.Groups => $"the groups in {named} are offline",
             OfflineKind.Transactions => $"the transactions in {named} are offline",
-            OfflineKind.Queue => $"a part of the state of share group {named} is offline",
+            OfflineKind.Queue => $"part of the state of share group {named} is offline",
             OfflineKind.UnservedGroup => Unserved(named),
-            _ => $"the notes on redrives of {named} are offline, so all its dead letters count as open",
+            _ => $"the redrive progress of {named} is offline, so all its dead letters are shown as waiting",
         };
     }
 }

@@ -19,39 +19,39 @@ public static class ChecklistText
     private static (string Passed, string Failed, string Remedy) SentencesOf(ChecklistItem point, string named) =>
         point switch
         {
-            ChecklistItem.Health => ("the cluster is healthy", $"there are problems with: {named}", "See them with: logctl health"),
+            ChecklistItem.Health => ("the cluster is healthy", $"there are problems with: {named}", "For details, run: logctl health"),
             ChecklistItem.Controllers => (
                 "the quorum has at least 3 controllers",
-                $"the quorum needs 3 controllers, and has {named}",
+                $"the quorum requires 3 controllers, and has {named}",
                 "Start more controllers with controller.quorum.auto.join.enable=true."
             ),
             ChecklistItem.Brokers => (
                 "at least 3 brokers are in service",
-                $"the cluster needs 3 brokers in service, and has {named}",
-                "Start those that are down. After adding brokers, run: logctl rebalance --execute"
+                $"the cluster requires 3 brokers in service, and has {named}",
+                "Start the brokers that are down. After adding brokers, run: logctl rebalance --execute"
             ),
             ChecklistItem.Addresses => (
                 "no broker advertises a loopback address",
                 $"other machines cannot reach {named}",
-                "Put the name of the machine in listeners and advertised.listeners, and restart."
+                "Put the host name in listeners and advertised.listeners, and restart."
             ),
             ChecklistItem.Racks => (
                 "every broker has a rack, or there are too few to need one",
                 $"no rack is set on {named}",
-                "Set broker.rack to the zone of the machine, and restart."
+                "Set broker.rack to the availability zone, and restart."
             ),
             ChecklistItem.Defaults => (
-                "new topics get at least 3 replicas",
-                $"new topics get too few copies: {named}",
+                "the default replication factor is at least 3",
+                $"the default replication factor is too low: {named}",
                 "Set each replication factor to 3, restart, and run: logctl config alter broker --set min.insync.replicas=2"
             ),
             ChecklistItem.Replicas => (
                 "every topic has at least 3 replicas",
                 $"fewer than 3 replicas: {named}",
-                "Name three brokers, and rebalance when they are in sync: logctl partitions move TOPIC --to 1,2,3 --execute"
+                "Assign three brokers, and rebalance when they are in sync: logctl partitions move TOPIC --to 1,2,3 --execute"
             ),
             ChecklistItem.MinIsr => (
-                "acks=all writes 2 copies or more, also while a broker is down",
+                "acks=all writes at least 2 replicas, even while a broker is down",
                 $"min.insync.replicas is 1, or leaves no replica to spare: {named}",
                 "With 3 replicas: logctl config alter topic/TOPIC --set min.insync.replicas=2"
             ),
@@ -61,13 +61,13 @@ public static class ChecklistText
                 "For each: logctl config alter topic/TOPIC (or broker/ID) --set unclean.leader.election.enable=false"
             ),
             ChecklistItem.AutoCreate => (
-                "a mistyped name creates no topic, unless its user has that right",
-                $"a mistyped name creates a topic on {named}",
+                "topics are not auto-created, except by users with create permission",
+                $"a mistyped name auto-creates a topic on {named}",
                 "Set auto.create.topics.enable=false, and restart."
             ),
             ChecklistItem.Directories => (
-                "no log directory is in a temporary folder",
-                $"the system may empty {named}",
+                "no log directory is in a temporary location",
+                $"the operating system may delete {named}",
                 "Stop the node, move the directory to a permanent disk, and change log.dirs."
             ),
             ChecklistItem.Disks => (
@@ -78,17 +78,17 @@ public static class ChecklistText
             ChecklistItem.Tls => (
                 "every listener has TLS",
                 $"listeners without TLS: {named}",
-                "Move to listeners with SSL or SASL_SSL. For a new cluster: logctl security init"
+                "Migrate to listeners with SSL or SASL_SSL. For a new cluster: logctl security init"
             ),
             ChecklistItem.Logins => (
-                "every listener can identify its clients",
-                $"listeners without a login: {named}",
-                "Use SASL_SSL, or SSL with ssl.client.auth=required."
+                "every listener authenticates its clients",
+                $"listeners without authentication: {named}",
+                "Use SASL_SSL, or SSL with ssl.client.auth=required (mTLS)."
             ),
             ChecklistItem.MutualTls => (
                 "no listener relies on optional certificates",
                 $"cannot tell whether these listeners require a certificate: {named}",
-                "Make sure that the file of each node has listener.name.NAME.ssl.client.auth=required."
+                "Make sure that each node's configuration file contains listener.name.NAME.ssl.client.auth=required."
             ),
             ChecklistItem.Acls => (
                 "users may do only what ACLs allow",
@@ -98,11 +98,11 @@ public static class ChecklistText
             ChecklistItem.Backup => (
                 "the backup is on time",
                 $"the backup is {named}",
-                named == "missing" ? "Turn it on: logctl backup start ADDRESS --key-file FILE" : "See: logctl backup status"
+                named == "missing" ? "Enable it: logctl backup start ADDRESS --key-file FILE" : "See: logctl backup status"
             ),
             ChecklistItem.Metrics => (
-                "every broker offers metrics",
-                $"no metrics come from {named}",
+                "every broker exposes metrics",
+                $"metrics are disabled on {named}",
                 "Set logcluster.http.listener=:9464 or logcluster.otlp.endpoint, and restart."
             ),
             _ => throw new ArgumentOutOfRangeException(nameof(point)),

@@ -27,22 +27,25 @@ public static class FindingText
                 + $"could not be checked: no leader for {f.Count} of {Plural.Of(f.Total, "partition")} of {f.Kind.Topic}",
             Finding.InDoubt f => $"{f.Count} of them wait{(f.Count == 1 ? "s" : "")} for {Brokers(f.Absent)}: "
                 + "after recover-quorum or a restore, any replica may have the most records",
-            Finding.UncleanElectionPossible f => $"to go on without {Brokers(f.Absent)}, and lose the records that no other broker has: "
-                + "logctl partitions elect-leader --all --unclean --execute",
+            Finding.UncleanElectionPossible f =>
+                $"to continue without {Brokers(f.Absent)}, and lose the records that no other broker has: logctl partitions "
+                    + "elect-leader --all --unclean --execute",
             Finding.AllInSync => "all replicas are in sync",
-            Finding.SingleReplicas f => $"these topics have one replica, so they stop with its broker: {Excerpt.OfNames([.. f.Topics])}",
-            Finding.Moving f => $"{Partitions(f.Partitions, "on the way to other brokers")}. See: logctl partitions moves",
-            Finding.UnreachableFromHere f => $"broker {f.Broker.Id} runs, but {f.Broker.Address} cannot be reached from here",
+            Finding.SingleReplicas f => "these topics have replication factor 1, so they are unavailable when their broker is down: "
+                + $"{Excerpt.OfNames([.. f.Topics])}",
+            Finding.Moving f => $"{Partitions(f.Partitions, "being reassigned to other brokers")}. See: logctl partitions moves",
+            Finding.UnreachableFromHere f => $"broker {f.Broker.Id} is running, but {f.Broker.Address} cannot be reached from here",
             Finding.LogsTruncated f =>
-                $"broker {f.Broker} has {Partitions(f.Partitions, "truncated at a damaged batch during its last start")}. "
-                    + "Files named *.damaged have the rest",
+                $"broker {f.Broker} has {Partitions(f.Partitions, "truncated at a damaged batch during its last start")}. Files "
+                    + "named *.damaged contain the truncated data",
             Finding.ControllersUnknown => "this cluster does not describe its controllers",
-            Finding.NoActiveController f => "no controller leads" + (f.Total == 0 ? "" : $": {Responding(f.Responding, f.Total)}"),
+            Finding.NoActiveController f => "there is no active controller"
+                + (f.Total == 0 ? "" : $": {Responding(f.Responding, f.Total)}"),
             Finding.ControllerSilent f => $"controller {f.Controller} does not respond",
             Finding.MajorityLost =>
-                "start the missing controllers; if their data is lost for good, the last resort is logcluster recover-quorum",
+                "start the missing controllers; if their data is lost permanently, the last resort is logcluster recover-quorum",
             Finding.MajorityUnreachable =>
-                "the controllers may be down, or only out of reach: check on their machines that they run, then names and firewalls",
+                "the controllers are down or unreachable: check that they are running, then check DNS and firewalls",
             Finding.QuorumLed f => $"{Responding(f.Voters - f.Late.Count, f.Voters)}, and controller {f.Leader} leads in epoch {f.Epoch}"
                 + string.Concat(f.Late.Select(late => $"; {Of(late)}")),
             Finding.ControllerLate f => f.SilenceSeconds is { } seconds
@@ -63,31 +66,35 @@ public static class FindingText
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
             Finding.DisksInOrder f => (f.Count == 1 ? "1 log directory" : $"{f.Count} log directories")
                 + (f.FullestPercent is null ? "" : $"; {(f.Count == 1 ? "its" : "the fullest")} disk is {f.FullestPercent:0} % full")
-                + (f.RemoteBytes is { } remoteBytes ? $"; the bucket has {Units.Size(remoteBytes)}" : ""),
-            Finding.NoBackup => "there is no backup, so a deleted topic cannot come back. Turn it on: logctl backup start ADDRESS",
+                + (f.RemoteBytes is { } remoteBytes ? $"; tiered storage contains {Units.Size(remoteBytes)}" : ""),
+            Finding.NoBackup => "there is no backup, so a deleted topic cannot be restored. Enable backups: logctl backup start ADDRESS",
             Finding.BackupAge { Seconds: { } seconds } => $"the backup is {Units.Duration(seconds)} old",
-            Finding.BackupAge => "the first copy of the backup is not complete yet",
-            Finding.BackupHeldUp f => $"the backup is {(f.IsLate ? "late" : "held up")}, because {f.Problem ?? "it has much to copy"}. "
-                + "See: logctl backup status",
+            Finding.BackupAge => "the initial backup is not complete yet",
+            Finding.BackupHeldUp f =>
+                $"the backup is {(f.IsLate ? "late" : "delayed")}, because {f.Problem ?? "it has a large backlog"}. See: logctl "
+                    + "backup status",
             Finding.BackupDamaged { AffectsLatest: true } => "backup objects are missing or corrupt, and are being uploaded again",
             Finding.BackupDamaged f => $"earlier restore points lack {Plural.Of(f.MissingCount, "object")}. "
                 + "Check the bucket's lifecycle rules, and run: logctl backup verify ADDRESS --at TIME",
-            Finding.BackupWithoutKey => "the backup has no key, so it lacks the passwords. Add one: logctl backup start --key-file FILE",
-            Finding.RestoreIncomplete f => $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, "
-                + "and its restore point does not expire. Repeat its command to go on, or give it up: logctl restore cancel",
-            Finding.RestoreUnreleased f => $"nothing expires in the restored {Excerpt.OfNames([.. f.Topics])} until you agree: "
-                + "logctl restore resume",
-            Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "in trouble with the bucket")}; {f.Problem}",
+            Finding.BackupWithoutKey => "the backup has no key, so it omits user credentials. Add one: logctl backup start --key-file FILE",
+            Finding.RestoreIncomplete f =>
+                $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, and its restore point does "
+                    + "not expire. Rerun the restore command to resume, or cancel it: logctl restore cancel",
+            Finding.RestoreUnreleased f =>
+                $"retention, compaction and TTLs are paused for the restored {Excerpt.OfNames([.. f.Topics])}. To resume them, "
+                    + "run: logctl restore resume",
+            Finding.BucketFailing f => $"broker {f.Broker} has {Partitions(f.Partitions, "with tiered storage errors")}; {f.Problem}",
             Finding.StoreFailing f => $"tiered storage fails on broker {f.Broker}: {f.Problem}",
-            Finding.DiskAwaitsBucket f => $"{f.Disk.Path} of broker {f.Disk.Broker} has {Units.Size(f.UncopiedBytes)} that the bucket lacks"
-                + (
-                    f.SecondsLeft is { } seconds
-                        ? $"; at {Units.Size(f.BytesPerSecond)} a second its disk is full in {Units.Duration(seconds)}"
-                        : "; that does not grow now"
-                ),
+            Finding.DiskAwaitsBucket f =>
+                $"{f.Disk.Path} of broker {f.Disk.Broker} has {Units.Size(f.UncopiedBytes)} waiting for upload to tiered storage"
+                    + (
+                        f.SecondsLeft is { } seconds
+                            ? $"; at {Units.Size(f.BytesPerSecond)}/s, the disk will be full in {Units.Duration(seconds)}"
+                            : "; this backlog is not growing"
+                    ),
             Finding.CertificatesValid f => $"the certificates of this listener are valid until {f.Until:u}",
             Finding.CertificateExpiring f =>
-                $"the certificate of broker {f.Broker} expires at {f.At:u}; replace its files, which needs no restart",
+                $"the certificate of broker {f.Broker} expires at {f.At:u}; replace its files (no restart is required)",
             Finding.NoInternalTopics => "no internal topics yet",
             Finding.InternalTopicsInShape => "the internal topics are compacted and replicated",
             Finding.RegistryServing f => $"the schema registry serves {f.SubjectCount} {(f.SubjectCount == 1 ? "subject" : "subjects")}",
@@ -100,7 +107,7 @@ public static class FindingText
             Finding.NotCompacted { Topic: RegistryCall.Topic } f => $"{f.Topic} has cleanup.policy={f.Policy}, so the schema registry "
                 + $"rejects requests. Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
             Finding.NotCompacted f => $"{f.Topic} has cleanup.policy={f.Policy}, so retention deletes "
-                + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "the state of transactions")
+                + (f.Topic == CoordinatorKind.GroupTopic ? "committed offsets" : "transaction state")
                 + $". Run: logctl config alter topic/{f.Topic} --set cleanup.policy=compact",
             Finding.TooFewReplicas f => $"{f.Topic} has {Plural.Of(f.Count, "replica")}, but {f.Key} is {f.Wanted.Count}. "
                 + $"Run: logctl partitions move {f.Topic} --to {string.Join(',', f.Wanted)} --execute",
@@ -109,10 +116,10 @@ public static class FindingText
             Finding.TransactionLate f => $"{f.Id} has been open for {Units.Duration(f.OpenSeconds)}, "
                 + $"and read_committed consumers cannot read {Plural.Of(f.WaitingCount, "record")} behind it",
             Finding.NoTakeover => "no active controller responds, so no other node could take over",
-            Finding.MayStop f => string.Join(' ', ["It may stop now.", .. f.Safety.Interruptions]),
+            Finding.MayStop f => string.Join(' ', ["It is safe to stop.", .. f.Safety.Interruptions]),
             Finding.MustNotStop f => f.Reason,
             Finding.GroupsCounted { Count: 0 } => "no groups yet",
-            Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with members"
+            Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with consumers"
                 + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : ""),
             Finding.GroupUnwell f => VerdictText.Of(f.Group).ToString(),
             Finding.GroupsUnserved f => Advice.Unserved(Excerpt.OfNames([.. f.Groups])),
@@ -120,14 +127,16 @@ public static class FindingText
                 + (
                     f.Missing.Count > 0
                         ? $"its source topics {Excerpt.OfNames([.. f.Missing])} do not exist"
-                        : "a topic is missing, or joined topics differ in their partitions; the application logs which"
+                        : "a topic is missing, or joined topics are not co-partitioned; see the application log"
                 ),
 
-            Finding.MessagesWait f => $"records of {(f.Work.IsTopic ? "exchange" : "group")} {f.Work.Name} wait: {f.Reason}",
-            Finding.RightLost f => $"an owner of {f.Work} has lost a right: {f.Denial}. Grant it, or repeat the setting as another user",
+            Finding.MessagesWait f => $"records of {(f.Work.IsTopic ? "exchange" : "group")} {f.Work.Name} are blocked: {f.Reason}",
+            Finding.RightLost f =>
+                $"an owner of {f.Work} no longer has a required permission: {f.Denial}. Grant it, or reapply the setting as another user",
             Finding.RouteStopped f => f.Description,
-            Finding.Ownerless f => $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. "
-                + "Repeat that setting as the user that should own it",
+            Finding.Ownerless f =>
+                $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. Reapply that setting as "
+                    + "the user that should own it",
             Finding.CronsOwnerless f => $"exchange {f.Exchange} repeats {Plural.Of(f.Count, "cron message")} without an owner. "
                 + $"Send {Them(f.Count)} again",
             Finding.ExchangesOnTime f => All(f.Count, "exchange", "delivers on time", "deliver on time"),
@@ -136,25 +145,26 @@ public static class FindingText
             Finding.ExchangesDrained f =>
                 "these exchanges are drained; keep their producers stopped, because Kafka only stores their records: "
                     + $"{Excerpt.OfNames([.. f.Names])}",
-            Finding.NoObstacle => "nothing stands in the way",
-            Finding.NoKRaft => "this cluster uses ZooKeeper: move it to KRaft first, or copy it with MirrorMaker",
+            Finding.NoObstacle => "no migration blockers found",
+            Finding.NoKRaft => "this cluster uses ZooKeeper: migrate it to KRaft first, or copy it with MirrorMaker",
             Finding.FeatureUnsupported f =>
                 $"LogCluster does not support {f.Name} {f.Level}: change the level, or copy the cluster with MirrorMaker",
-            Finding.NeedsJava f => $"{f.Key}={f.Value} needs Java, so LogCluster cannot run it",
+            Finding.NeedsJava f => $"{f.Key}={f.Value} requires Java, so LogCluster cannot run it",
             Finding.Tiered f => $"the tiered storage {f.Reason}, which LogCluster cannot read",
-            Finding.PlugInMissing => "Kafka would not see the records in the bucket. Before you go back, give each broker Aiven's plug-in, "
-                + "with rsm.config keys for the same bucket and prefix",
+            Finding.PlugInMissing => "Kafka cannot read the tiered records by default. "
+                + "Before a rollback, install Aiven's plugin on each broker, with rsm.config keys for the same bucket and prefix",
             Finding.CustomObjectKeys f => $"Aiven's plugin cannot read the remote segments of {Excerpt.OfNames([.. f.Topics])}, "
                 + "because a copy id or a topic name over 232 characters changes their object keys. "
                 + "Before a rollback to Kafka, copy these records to a topic without tiered storage",
             Finding.RollPauses f => "while a node restarts, "
-                + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics take no writes: {Excerpt.OfNames([.. f.Topics])}")
-                + (f.Voters < 3 ? "; the controllers have no majority meanwhile" : ""),
-            Finding.OwnSetting f => $"Kafka does not know {f.Key}. Before you go back: logctl config alter {f.Resource} --unset {f.Key}",
-            Finding.AmqpEnds => "on Kafka its listeners, exchanges and temporary queues end. Durable queues stay as topics and share "
-                + "groups, but are no longer flushed or trimmed, their arguments have no effect, and Kafka's delivery limit applies",
-            Finding.FileAccepted f => "a node accepts it"
-                + (f.KeysWithoutEffect.Count == 0 ? "" : $"; without effect: {string.Join(", ", f.KeysWithoutEffect)}"),
+                + (f.Topics.Count == 0 ? "every topic stays writable" : $"these topics reject writes: {Excerpt.OfNames([.. f.Topics])}")
+                + (f.Voters < 3 ? "; the controllers have no majority during the restart" : ""),
+            Finding.OwnSetting f => $"Kafka does not support {f.Key}. Before a rollback: logctl config alter {f.Resource} --unset {f.Key}",
+            Finding.AmqpEnds =>
+                "Kafka has no AMQP listeners, exchanges or temporary queues. Durable queues remain as topics and share groups, but "
+                    + "are no longer flushed or trimmed, their arguments have no effect, and Kafka's delivery limit applies",
+            Finding.FileAccepted f => "LogCluster accepts this configuration"
+                + (f.KeysWithoutEffect.Count == 0 ? "" : $"; ignored settings: {string.Join(", ", f.KeysWithoutEffect)}"),
             Finding.FileRefused f => f.Reason,
             _ => throw new UnreachableException($"{finding} has no sentence."),
         };

@@ -23,9 +23,10 @@ public static class QueueText
     private static IEnumerable<string> LossesOf(QueueInfo queue)
     {
         if (Array.Find(queue.Bindings, binding => binding.IsDead) is { } dead)
-            yield return $"Its binding from {dead.Source} routes nothing, because its maker has lost a right. Bind it as another user.";
+            yield return $"The binding from {dead.Source} routes nothing, because the user who created it no longer has the required "
+                + "permission. Recreate it as another user.";
         if (queue.MissingExchange is { } missing)
-            yield return $"It drops its dead letters, because the exchange {missing} does not exist.";
+            yield return $"Its dead letters are discarded, because the exchange {missing} does not exist.";
     }
 
     private static VerdictText VerdictOnMessages(QueueInfo queue) =>
@@ -33,10 +34,10 @@ public static class QueueText
         {
             { IsDeclared: true, Figures.Ready: null } => new($"{queue.Name} is down: no node serves it now.", "logctl health"),
             { Diagnosed: { } diagnosed } => VerdictText.Of(diagnosed),
-            { Group: null } => new($"{queue.Name} is temporary, so it has no log and no verdict.", null),
+            { Group: null } => new($"{queue.Name} is temporary, so it has no log and no status.", null),
             _ => new(
-                $"{queue.Name} has no verdict for you: that takes the right to describe group {queue.Group}. "
-                    + "The default user and those in super.users have it, but no tag or permission of RabbitMQ gives it.",
+                $"The status of {queue.Name} requires permission to describe group {queue.Group}. Ask an administrator for that "
+                    + "ACL, or for RabbitMQ permissions on the queue.",
                 null
             ),
         };
@@ -92,7 +93,8 @@ public static class QueueText
         var count = PartitionLag.TotalOf(diagnosed.Lags);
         var open = Plural.Of(count, "message");
         var stillMs = verdict.Partitions.Where(one => one.Condition == verdict.Condition).Min(one => one.StillSinceMs);
-        var stuck = $"is stuck with {open}, and has finished none for {Units.Duration((verdict.Sample.AtMs - stillMs ?? 0) / 1000.0)}";
+        var stuck =
+            $"is stuck with {open}, and none has been acknowledged for {Units.Duration((verdict.Sample.AtMs - stillMs ?? 0) / 1000.0)}";
         (string? rest, string? next) = (verdict.Condition, diagnosed.Figures) switch
         {
             (Condition.Stopped or Condition.NoMembers, _) when HoldsDeadLetters(diagnosed) => (
@@ -100,10 +102,10 @@ public static class QueueText
                 $"redrive {words}"
             ),
             (Condition.Stopped, _) => ($"has no consumers, and {open}", null),
-            (Condition.NoMembers, _) => ($"has no consumers, but messages have arrived lately, and it has {open}", $"peek {words}"),
-            (Condition.Held, _) => ($"is held, with {open}", $"resume {words}"),
+            (Condition.NoMembers, _) => ($"has no consumers, but messages have arrived recently, and it has {open}", $"peek {words}"),
+            (Condition.Held, _) => ($"is paused, with {open}", $"resume {words}"),
             (Condition.Stuck, { RedeliverRate: > 0 and var rate }) => (
-                $"{stuck}: its consumers requeue in a loop, {rate:0.#} times a second",
+                $"{stuck}: its consumers requeue in a loop, {rate:0.#} times per second",
                 $"skip {words}"
             ),
             (Condition.Stuck, { Unacknowledged: > 0 and var held }) => (
@@ -112,8 +114,9 @@ public static class QueueText
             ),
             (Condition.Stuck, _) => ($"{stuck}, although it has consumers", $"consumers {words}"),
             (Condition.TooSlow, _) => (
-                $"is too slow, and could use more consumers: it finishes {verdict.Partitions.Sum(one => one.ReadPerSecond):0.#} messages "
-                    + $"a second while {verdict.Partitions.Sum(one => one.WrittenPerSecond):0.#} arrive, and has {open}",
+                "is too slow, and could use more consumers: they acknowledge "
+                    + $"{verdict.Partitions.Sum(one => one.ReadPerSecond):0.#} messages/s while "
+                    + $"{verdict.Partitions.Sum(one => one.WrittenPerSecond):0.#} arrive, and the queue has {open}",
                 $"describe {words} --watch"
             ),
             _ => (null, null),

@@ -37,7 +37,7 @@ public static class TraceText
         if (origin is not null)
             return (origin == step.Record.HeaderText(QueueHeaders.RedriveOf) ? "redriven" : "delivered", $"from {origin}");
         if (step.Record.Producer is not var (id, epoch, isTransactional))
-            return ("written", "by a producer without an id");
+            return ("written", "by a non-idempotent producer");
         var outcome = step.IsCommitted switch
         {
             true => "is committed",

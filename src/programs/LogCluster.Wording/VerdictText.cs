@@ -23,15 +23,15 @@ public sealed record VerdictText(string Sentence, string? Next)
             Condition.Stopped => ($"has no members, and {unread} unread", null),
             Condition.Healthy => ("is healthy", null),
             Condition.IdleMembers => (
-                "has more members than it can use: "
-                    + $"{group.Members.Count(member => member.Partitions.Count == 0)} of {group.Members.Count} got no partition",
+                $"has more members than it can use: {group.Members.Count(member => member.Partitions.Count == 0)} of "
+                    + $"{group.Members.Count} have no partition",
                 members
             ),
             Condition.Held when diagnosed.FannedOutTopic is { } topic => (
-                $"is held for a fan-out of {topic}, with {unread} unread",
+                $"is paused for a fan-out of {topic}, with {unread} unread",
                 $"backlog fan-out {name} {topic}"
             ),
-            Condition.Held => ($"is held, with {unread} unread", $"groups resume {name}"),
+            Condition.Held => ($"is paused, with {unread} unread", $"groups resume {name}"),
             Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {name}"),
             Condition.Rebalancing when verdict.JoinCount > 0 => (
                 $"rebalances in a loop: client {verdict.Culprit} has joined {verdict.JoinCount} times or more in {since}",
@@ -57,13 +57,13 @@ public sealed record VerdictText(string Sentence, string? Next)
             ? $"since {TimeText.ToIso(stillMs)} ({Units.Duration((verdict.Sample.AtMs - stillMs) / 1000.0)})"
             : "";
         var rates =
-            $"it reads {all.Sum(one => one.ReadPerSecond):0.#} records a second while {all.Sum(one => one.WrittenPerSecond):0.#} "
-            + $"arrive, and is {unread} behind";
+            $"it reads {all.Sum(one => one.ReadPerSecond):0.#} records/s while {all.Sum(one => one.WrittenPerSecond):0.#} arrive, "
+            + $"and is {unread} behind";
         var (secondsLeft, watch) = (all.Max(one => one.SecondsLeft) ?? 0, $"offsets lag {name} --total --watch");
         var canGrow = worst.Sample.WaitingCount is not null || verdict.Sample.Members.Count < verdict.Partitions.Count;
         return verdict.Condition switch
         {
-            Condition.Waiting => ($"waits on purpose for the delay of {unread} in {place}", null),
+            Condition.Waiting => ($"is intentionally delaying {unread} in {place}", null),
             Condition.Behind => ($"is {unread} behind in {place}, and it is too early to say why", watch),
             Condition.CatchingUp => (
                 $"is catching up until {TimeText.ToIso(verdict.Sample.AtMs + (long)(secondsLeft * 1000))} "
@@ -71,7 +71,7 @@ public sealed record VerdictText(string Sentence, string? Next)
                 watch
             ),
             Condition.OpenTransaction => (
-                $"waits in {place} for the open transaction of {diagnosed.Transaction?.TransactionalId ?? "a producer"} {since}",
+                $"is blocked in {place} by the open transaction of {diagnosed.Transaction?.TransactionalId ?? "a producer"} {since}",
                 diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {SafeText.Quote(id)}" : "txn list"
             ),
             Condition.TooSlow when canGrow => ($"is too slow, and could use more members: {rates}", watch),
@@ -83,7 +83,8 @@ public sealed record VerdictText(string Sentence, string? Next)
                 $"offsets peek {selected}"
             ),
             Condition.WaitsForBucket => (
-                $"waits for the bucket {since}: the broker cannot read offset {lag.FirstUnreadOffset} of {place} from there",
+                $"is blocked by tiered storage {since}: the broker cannot read offset {lag.FirstUnreadOffset} of {place} from the "
+                    + "object store",
                 "health"
             ),
             Condition.Crashing => (
@@ -100,14 +101,14 @@ public sealed record VerdictText(string Sentence, string? Next)
                 $"offsets reset {selected} --to latest"
             ),
             Condition.LostRecords => (
-                $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which the log deleted before the group got there",
+                $"has lost up to {Records(all.Sum(one => one.LostCount))} in {place}, which were deleted before the group read them",
                 lag.Committed < worst.Sample.LogStartOffset ? $"offsets reset {selected} --to earliest" : $"offsets history {name}"
             ),
             _ when diagnosed.Description.IsQueue && lag.EndOffset is not null => (
-                $"cannot be judged: its state for {place} is offline",
+                $"has an unknown status: its state for {place} is offline",
                 "health"
             ),
-            _ => ($"cannot be judged: no leader of {place} responds", "health"),
+            _ => ($"has an unknown status: no leader of {place} responds", "health"),
         };
     }
 

@@ -11,13 +11,13 @@ public static class WarningText
         warning switch
         {
             PlanWarning.GroupRunning w => $"Group {w.Group} is running, and its members would overwrite this. First stop them"
-                + (w.CanBeHeld ? $", or hold the group: logctl groups pause {SafeText.Quote(w.Group)}" : "."),
-            PlanWarning.GroupPaused w => "The members pause for a moment, and then go on."
+                + (w.CanBeHeld ? $", or pause the group: logctl groups pause {SafeText.Quote(w.Group)}" : "."),
+            PlanWarning.GroupPaused w => "The members pause briefly, and then resume."
                 + (
                     w.Uncommitted.Count == 0
                         ? ""
-                        : $" They have no commit in {Excerpt.OfNames([.. w.Uncommitted.Select(id => $"{id}")])}, "
-                            + "so they begin at the first record there."
+                        : $" They have no committed offset in {Excerpt.OfNames([.. w.Uncommitted.Select(id => $"{id}")])}, so they "
+                            + "start at the first record there."
                 ),
             PlanWarning.ReplicasCopied w =>
                 $"The brokers copy {Units.Size(w.Bytes)}. The old replicas stay until the new ones are in sync.",
@@ -25,29 +25,31 @@ public static class WarningText
             PlanWarning.TooFewInSync w =>
                 $"Too few replicas of {Plural.Of(w.PartitionCount, "partition")} are in sync for that, so acks=all would fail.",
             PlanWarning.LeadersUnclean =>
-                "The records that only the missing brokers have are lost for good. If you can, start those instead.",
+                "Records that exist only on the missing brokers are lost permanently. If possible, start those brokers instead.",
             PlanWarning.GroupCreated w =>
                 $"Group {w.Group} does not exist, so this creates it.{NearestWord.Suggest(w.Group, w.ExistingGroups)}",
-            PlanWarning.PositionMoves(0, 0) => "The group stays where it is.",
+            PlanWarning.PositionMoves(0, 0) => "The group's offsets do not change.",
             PlanWarning.PositionMoves(_, 0) w => $"The group skips {Skipped(w)}.",
             PlanWarning.PositionMoves(0, var repeated) => $"The group reads {Plural.Of(repeated, "record")} again.",
             PlanWarning.PositionMoves w => $"The group skips {Skipped(w)}, and reads {Plural.Of(w.RepeatedCount, "record")} again.",
-            PlanWarning.FinishedRecordsForgotten(var count) => $"The group gets up to {Plural.Of(count, "finished record")} again: "
-                + "Apache Kafka and older nodes forget all acknowledgements in a reset.",
-            PlanWarning.ChangeUndone(var change) => $"This takes back the {$"{change.Kind}".ToLowerInvariant()} of "
-                + $"{TimeText.ToIso(change.TimeMs)}{(change.Caller is null ? "" : $" by {change.Caller}")}.",
-            PlanWarning.MovedSinceChange =>
-                "The group has moved since then. It has read on, or a tool such as kafkajs has reset it as a member. "
-                    + "The undo discards that, too.",
-            PlanWarning.NeverHadMembers => "This group never had members. Consumers that assign partitions themselves go on reading.",
+            PlanWarning.FinishedRecordsForgotten(var count) =>
+                $"The group receives up to {Plural.Of(count, "acknowledged record")} again: Apache Kafka and older nodes forget "
+                    + "all acknowledgements in a reset.",
+            PlanWarning.ChangeUndone(var change) =>
+                $"This undoes the {$"{change.Kind}".ToLowerInvariant()} of {TimeText.ToIso(change.TimeMs)}"
+                    + $"{(change.Caller is null ? "" : $" by {change.Caller}")}.",
+            PlanWarning.MovedSinceChange => "The group has moved since then. "
+                + "It has consumed more records, or a tool such as kafkajs has reset it as a member. The undo discards that, too.",
+            PlanWarning.NeverHadMembers => "This group never had members. Consumers that assign partitions themselves are not paused.",
             PlanWarning.RecordsDeleted w =>
                 $"This deletes up to {Plural.Of(w.Count, "record")} in {Plural.Of(w.PartitionCount, "partition")}."
                     + $"{(w.IsPartial ? " Some partitions do not respond, so there may be more." : "")}"
                     + (w.HasBackup ? "" : " You cannot undo it."),
-            PlanWarning.TopicInBackup { AgeSeconds: { } seconds } w => $"The backup has {w.Topic} as it was {Units.Duration(seconds)} ago"
-                + (w.NewerCount == 0 ? "" : $", without {Plural.Of(w.NewerCount, "newer record")}")
-                + $". For {Units.ExactDuration(w.RetentionMs)} you can take that back: logctl restore topic {w.Topic}",
-            PlanWarning.TopicInBackup w => $"The backup does not have {w.Topic}, so you cannot undo this. First run: logctl backup now",
+            PlanWarning.TopicInBackup { AgeSeconds: { } seconds } w =>
+                $"The backup contains {w.Topic} as it was {Units.Duration(seconds)} ago"
+                    + (w.NewerCount == 0 ? "" : $", without {Plural.Of(w.NewerCount, "newer record")}")
+                    + $". For {Units.ExactDuration(w.RetentionMs)} you can restore it: logctl restore topic {w.Topic}",
+            PlanWarning.TopicInBackup w => $"The backup does not contain {w.Topic}, so you cannot undo this. First run: logctl backup now",
             PlanWarning.InternalTopicDeleted { Topic: CoordinatorKind.GroupTopic } w =>
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
@@ -56,18 +58,18 @@ public static class WarningText
             PlanWarning.GroupsUnchecked w => $"{Plural.Of(w.Count, "group")} could not be checked, and may lose offsets here.",
             PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",
             PlanWarning.SettingDeletes w => $"{w.Key} can delete records."
-                + (w.ExpiringCount is { } count ? $" Older than that now: {Plural.Of(count, "record")}." : ""),
+                + (w.ExpiringCount is { } count ? $" Currently older than that: {Plural.Of(count, "record")}." : ""),
             PlanWarning.MessagesCancelled w => $"No pending message with the id {w.Id} will be delivered. You cannot undo it.",
-            PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} gets these records, unless you name another target.",
+            PlanWarning.RecordsRepeated w => $"Every group that reads {w.Topic} receives these records, unless you specify another target.",
             PlanWarning.OriginsFromHeaders w =>
-                $"The redrive writes to {string.Join(", ", w.Origins)} with your rights, because headers say so. "
-                    + $"A Kafka producer with access to {w.DeadLetterTopic} can forge them. To allow only one origin, name it.",
+                $"The redrive writes to {string.Join(", ", w.Origins)} with your permissions, based on the dead letters' headers. "
+                    + $"A Kafka producer with access to {w.DeadLetterTopic} can forge them. To allow only one origin, specify it.",
             PlanWarning.ProducerFenced(var open) =>
-                $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} "
-                    + "are discarded, and its producer is fenced. Consumers that wait behind it go on.",
-            PlanWarning.LoginEnds w => $"{w.User} can no longer log in with a password. "
-                + "LogCluster closes its connections, but Apache Kafka does not. "
-                + "Its ACLs stay, and its RabbitMQ permissions are deleted.",
+                $"The records of {open.Id} in {Excerpt.OfNames([.. open.Partitions.Select(id => $"{id}")])} are discarded, and its "
+                    + "producer is fenced. Blocked consumers resume.",
+            PlanWarning.LoginEnds w =>
+                $"{w.User} can no longer authenticate with a password. LogCluster closes its connections, but Apache Kafka does "
+                    + "not. Its ACLs remain, and its RabbitMQ permissions are deleted.",
             PlanWarning.RouteLosesOwner w => $"This user owns {w.Route}, which stops when the user's ACLs or permissions are gone. "
                 + "First declare it again as another user.",
             PlanWarning.BindingDeleted w => $"This also deletes the binding from {w.Exchange} to {w.Target}.",
@@ -75,24 +77,29 @@ public static class WarningText
             PlanWarning.OriginsUnverified w =>
                 $"The redrive leaves {Plural.Of(w.Count, "message")} whose origin headers were set by a publisher. "
                     + "To send those elsewhere, use logctl queues move.",
-            PlanWarning.ConsumersPaused => "The consumers pause for a moment, and then go on.",
-            PlanWarning.MessageSkipped => "No consumer gets this message again. All others stay as they are.",
-            PlanWarning.RedrivenLettersEnded => "The letters that have been sent back, now or earlier, then leave this queue.",
-            PlanWarning.MessagesPurged w => $"This ends all messages that wait, now {w.Count}. Only a backup can undo it."
-                + (w.KeptCount == 0 ? "" : $" Consumers keep {Plural.Of(w.KeptCount, "unacknowledged message")}."),
+            PlanWarning.ConsumersPaused => "The consumers pause briefly, and then resume.",
+            PlanWarning.MessageSkipped => "This message is discarded, and never redelivered. Other messages are not affected.",
+            PlanWarning.RedrivenLettersEnded =>
+                "All redriven messages, including those from earlier runs, are then removed from this queue.",
+            PlanWarning.MessagesPurged w =>
+                $"This discards all waiting messages, currently {w.Count}. You can recover them only from a backup."
+                    + (w.KeptCount == 0 ? "" : $" Consumers keep {Plural.Of(w.KeptCount, "unacknowledged message")}."),
             PlanWarning.UnacknowledgedMoved w =>
-                $"That includes {Plural.Of(w.Count, "unacknowledged message")}, which a consumer may finish as well.",
-            PlanWarning.QueueDeleted w =>
-                $"This deletes the queue {w.Queue} with {(w.MessageCount is { } count ? Plural.Of(count, "message") : "its messages")}"
-                    + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. "
-                    + "Only a backup can undo it.",
-            PlanWarning.ShareGroupDeleted w => $"The share group {w.Group} forgets which records it has finished. You cannot undo it."
+                $"That includes {Plural.Of(w.Count, "unacknowledged message")}, which a consumer may still process.",
+            PlanWarning.QueueDeleted w => $"This deletes the queue {w.Queue} with "
+                + $"{(w.MessageCount is { } count ? Plural.Of(count, "message") : "its messages")}"
+                + $"{(w.ConsumerCount == 0 ? "" : $", and cancels {Plural.Of(w.ConsumerCount, "consumer")}")}. You can recover it "
+                + "only from a backup.",
+            PlanWarning.ShareGroupDeleted w => $"This deletes the acknowledgement state of share group {w.Group}. You cannot undo it."
                 + (w.Topics.Count == 0 ? "" : $" The records stay in {Excerpt.OfNames([.. w.Topics])}."),
-            PlanWarning.TopicOfQueue(var queue, true) => $"The AMQP queue {QueueText.TitleOf(queue)} goes with its topic {queue.Topic}.",
-            PlanWarning.TopicOfQueue(var queue, _) => $"{queue.Topic} has the messages of the AMQP queue {QueueText.TitleOf(queue)}. "
-                + $"To empty that: logctl queues purge {QueueText.WordsFor(queue.Name, queue.Vhost)}",
-            PlanWarning.ConnectionsClosed w => $"This closes {Plural.Of(w.Count, "connection")}. "
-                + "Unacknowledged messages go back to their queues, and exclusive queues are deleted. Most clients connect again.",
+            PlanWarning.TopicOfQueue(var queue, true) =>
+                $"Deleting the topic {queue.Topic} also deletes the AMQP queue {QueueText.TitleOf(queue)}.",
+            PlanWarning.TopicOfQueue(var queue, _) =>
+                $"{queue.Topic} stores the messages of the AMQP queue {QueueText.TitleOf(queue)}. To empty the queue: logctl "
+                    + $"queues purge {QueueText.WordsFor(queue.Name, queue.Vhost)}",
+            PlanWarning.ConnectionsClosed w =>
+                $"This closes {Plural.Of(w.Count, "connection")}. Unacknowledged messages are requeued, and exclusive queues are "
+                    + "deleted. Most clients reconnect.",
             _ => throw new UnreachableException($"{warning} has no sentence."),
         };
 

@@ -42,7 +42,7 @@ public sealed class AclsTests
         );
         (await logctl.RunAsync("acls check alice write topic/salaries")).EndedWith(1);
         (await logctl.RunAsync("acls check root write topic/salaries")).Succeeded();
-        (await logctl.RunAsync("produce salaries", "2")).Failed(1, "do not allow your user");
+        (await logctl.RunAsync("produce salaries", "2")).Failed(1, "your user lacks the required");
         (await logctl.RunAsync("exchanges create leak --config exchange.source=salaries:0-1")).Failed(1, "TOPIC_AUTHORIZATION_FAILED");
         (await logctl.RunAsync("config alter topic/copier --set exchange.bindings=mine")).Failed(1, "TOPIC_AUTHORIZATION_FAILED");
         (await logctl.RunAsync("offsets undo payroll")).Failed(1, "topics that you may not describe");
@@ -55,8 +55,8 @@ public sealed class AclsTests
         var plan = (await logctl.RunAsync("topics delete spare")).Succeeded();
         Assert.Contains("1 group could not be checked", plan.Errors, StringComparison.Ordinal);
         (await logctl.RunAsync("acls add alice all cluster")).Succeeded();
-        (await logctl.RunAsync("acls list")).Failed(1, "do not allow your user");
-        (await logctl.RunAsync("quorum describe")).Failed(1, "do not allow your user");
+        (await logctl.RunAsync("acls list")).Failed(1, "your user lacks the required");
+        (await logctl.RunAsync("quorum describe")).Failed(1, "your user lacks the required");
         (await logctl.RunAsync("topics create own")).Succeeded();
         Assert.Equal(HttpStatusCode.Forbidden, (await http.GetAsync("/groups/payroll/lag")).StatusCode);
         foreach (var page in new[] { "/metrics", "/groups", "/health/ready", "/health/safe-to-stop" })

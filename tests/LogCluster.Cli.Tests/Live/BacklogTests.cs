@@ -35,7 +35,7 @@ public sealed class BacklogTests
             "auto.offset.reset=earliest"
         );
         await member.UntilAsync(() => seen.Count == 2);
-        (await logctl.RunAsync("offsets reset billing --topic orders --to 0 --execute")).Failed(1, "logctl groups hold");
+        (await logctl.RunAsync("offsets reset billing --topic orders --to 0 --execute")).Failed(1, "logctl groups pause");
 
         await logctl.LinesAsync("groups hold billing");
         await logctl.LinesAsync("produce orders", "c");
@@ -131,8 +131,8 @@ public sealed class BacklogTests
         await logctl.LinesAsync("produce t", "a\nb");
         await logctl.LinesAsync("offsets commit g --offset t:0=1 --execute");
         await InterruptAsync(logctl, FanOut);
-        (await logctl.RunAsync("groups release g")).Failed(1, "held for a fan-out");
-        (await logctl.RunAsync("backlog fan-out g other --partitions 2")).Failed(1, "held for a fan-out of t");
+        (await logctl.RunAsync("groups release g")).Failed(1, "paused for a fan-out");
+        (await logctl.RunAsync("backlog fan-out g other --partitions 2")).Failed(1, "paused for a fan-out of t");
         foreach (var typed in commands.Split("; "))
             await logctl.LinesAsync(typed);
         (await logctl.RunAsync(FanOut)).Failed(1, told);

@@ -85,10 +85,13 @@ public sealed class ChecklistTests
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
 
         await logctl.LinesAsync("config alter broker --set min.insync.replicas=1");
-        await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.Output.Contains("too few copies", StringComparison.Ordinal));
+        await Wait.ForAsync(
+            () => logctl.RunAsync(Check),
+            result => result.Output.Contains("replication factor is too low", StringComparison.Ordinal)
+        );
         await logctl.LinesAsync(ChecklistText.Of(ChecklistItem.Defaults, ["any"]).Remedy!.Split("logctl ")[1]);
         await Wait.ForAsync(() => logctl.RunAsync(Check), result => result.ExitCode == 0);
-        (await logctl.RunAsync("cluster check --skip ssl")).Failed(2, "the points are health, ");
+        (await logctl.RunAsync("cluster check --skip ssl")).Failed(2, "valid checks are health, ");
 
         Assert.Contains("leaves only 1 replica", (await logctl.RunAsync("partitions move TOPIC --to 1")).Errors);
         const string Stricter = "config alter topic/TOPIC --set min.insync.replicas=3 --dry-run";

@@ -56,7 +56,7 @@ public sealed class ClusterTests(LiveBroker live) : IClassFixture<LiveBroker>
     [InlineData("config alter topic/x --set a=1 --unset a", 2, "changed twice")]
     [InlineData("config describe topic/nowhere-at-all", 1, "UNKNOWN_TOPIC_OR_PARTITION")]
     [InlineData("config describe broker/7", 1, "not part of the cluster")]
-    [InlineData("config describe broker/1 --key no.such.key", 1, "has no key no.such.key")]
+    [InlineData("config describe broker/1 --key no.such.key", 1, "has no setting no.such.key")]
     [InlineData("offsets reset g --topic a", 2, "Specify one of")]
     [InlineData("offsets reset g --to earliest", 2, "Specify the partitions")]
     [InlineData("offsets reset g --topic a:b --to earliest", 2, "is not a partition")]

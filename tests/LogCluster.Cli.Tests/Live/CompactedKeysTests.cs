@@ -49,9 +49,9 @@ public sealed class CompactedKeysTests(LiveBroker live) : IClassFixture<LiveBrok
 
         (await Logctl.RunAsync($"produce {topic} -K : --null -", $"{Keys[0]}:-\n{Keys[1]}:-")).Failed(
             1,
-            "this key is in the partitions 5 and 6. The 1 record before it was written. Name the partition"
+            "this key is in the partitions 5 and 6. The 1 record before it was written. Specify the partition"
         );
-        (await Logctl.RunAsync($"produce {topic} -K :", "new:value")).Failed(1, "no usual partitioner explains");
+        (await Logctl.RunAsync($"produce {topic} -K :", "new:value")).Failed(1, "match no known partitioner");
         Assert.Equal(Keys.Length + 1, (await Logctl.ColumnsAsync($"consume {topic} -p 5", "key")).Length);
     }
 

@@ -143,7 +143,7 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
         await Logctl.UntilAsync("Stable", $"groups describe {name} --members", "state");
         var typed = $"offsets reset {name} --topic {name} --to earliest";
 
-        var (_, preview) = await BothWarnAsync("or hold the group", typed, $"group/reset?name={name}&topic={name}&to=earliest");
+        var (_, preview) = await BothWarnAsync("or pause the group", typed, $"group/reset?name={name}&topic={name}&to=earliest");
 
         Assert.False(preview.GetProperty("isReady").GetBoolean());
         var body = new { moves = preview.GetProperty("moves") };
@@ -158,7 +158,7 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
         // The exchange that copies the backlog is the only state of a fan-out.
         await Logctl.LinesAsync($"topics create {name}.backlog.{name}.copier");
 
-        await BothRefuseAsync("held for a fan-out", $"groups release {name}", HttpMethod.Delete, $"group/hold?name={name}");
+        await BothRefuseAsync("paused for a fan-out", $"groups release {name}", HttpMethod.Delete, $"group/hold?name={name}");
     }
 
     [Fact]
@@ -255,7 +255,7 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
             new { user = "User:bob", password = "x" }
         );
         await BothRefuseAsync("no user bob", "users delete bob --execute", HttpMethod.Delete, "users?name=bob");
-        await BothWarnAsync("no longer log in", "users delete alice", "users/deletion?name=alice");
+        await BothWarnAsync("no longer authenticate", "users delete alice", "users/deletion?name=alice");
     }
 
     [Fact]

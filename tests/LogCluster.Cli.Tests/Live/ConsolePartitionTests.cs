@@ -16,7 +16,9 @@ public sealed class ConsolePartitionTests
         await logctl.UntilAsync("2", "topics list pair", "underReplicated");
         using var console = await ServedConsole.StartAsync(logctl);
 
-        foreach (var (brokers, reason) in new[] { ("1,3", "out of service"), ("9", "not part"), ("1,1", "only one"), ("x", "not the id") })
+        foreach (
+            var (brokers, reason) in new[] { ("1,3", "out of service"), ("9", "not part"), ("1,1", "only one"), ("x", "not a broker id") }
+        )
             Assert.Contains(
                 reason,
                 await console.RefusalAsync(HttpMethod.Post, $"topics/orders/move?brokers={brokers}"),

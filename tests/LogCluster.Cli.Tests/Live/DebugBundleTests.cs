@@ -106,7 +106,7 @@ public sealed class DebugBundleTests
         Assert.DoesNotContain("nodes/1/log.txt", files.Keys);
         Assert.Equal(
             "nodes/1/log.txt and metrics.txt, with memory and threads: "
-                + $"its logcluster.http.listener, {others}, responds on its own machine only. Run this command there, too.\n",
+                + $"its logcluster.http.listener, {others}, is reachable only from the node's own machine. Run this command there, too.\n",
             files["missing.txt"]
         );
     }

@@ -89,9 +89,9 @@ public sealed class DrainTests
         // In an outage, health must not count the controller that has left.
         await cluster.Nodes[1].KillAsync();
         var health = "";
-        for (var i = 0; i < 20 && !health.Contains("no controller leads", StringComparison.Ordinal); i++)
+        for (var i = 0; i < 20 && !health.Contains("there is no active controller", StringComparison.Ordinal); i++)
             health = (await logctl.RunAsync("health")).Output;
-        Assert.Contains("no controller leads: 1 of 2 respond", health, StringComparison.Ordinal);
+        Assert.Contains("there is no active controller: 1 of 2 respond", health, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -113,7 +113,7 @@ public sealed class DrainTests
             )
         ).EndedWith(1);
         Assert.Contains(
-            "Partitions moved: 0 of 1, with 1 still under way. To go on, run the same command again.",
+            "Partitions moved: 0 of 1, with 1 still in progress. To resume, run the same command again.",
             await File.ReadAllTextAsync(shown),
             StringComparison.Ordinal
         );
@@ -139,7 +139,7 @@ public sealed class DrainTests
             ).Succeeded();
         foreach (var node in new[] { 3, 2 })
             Assert.Contains(
-                "1 still under way",
+                "1 still in progress",
                 (await logctl.RunAsync($"cluster drain {node} --execute --throttle 1KB --wait 3s")).EndedWith(1).Errors,
                 StringComparison.Ordinal
             );
@@ -184,7 +184,7 @@ public sealed class DrainTests
             (await logctl.RunAsync("config describe topic/orders")).Succeeded().Output,
             StringComparison.Ordinal
         );
-        (await logctl.RunAsync("partitions move orders --cancel --execute")).Failed(1, "None of these partitions is moving.");
+        (await logctl.RunAsync("partitions move orders --cancel --execute")).Failed(1, "None of these partitions is being reassigned.");
     }
 
     [Fact]

@@ -19,7 +19,7 @@ public sealed class EmptyClusterTests
                 ("groups list", "No groups."),
                 ("offsets list", "No committed offsets."),
                 ("offsets lag", "No groups."),
-                ("partitions moves", "No moves are under way."),
+                ("partitions moves", "No reassignments are in progress."),
             }
         )
         {

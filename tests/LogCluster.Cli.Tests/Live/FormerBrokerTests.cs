@@ -23,6 +23,6 @@ public sealed class FormerBrokerTests
             health => health.ExitCode == 0 && !health.Output.Contains("only a controller", StringComparison.Ordinal)
         );
         var plan = (await logctl.RunAsync($"quorum remove 3 {cluster.DirectoryIdOf(3)}")).EndedWith(0);
-        Assert.Contains("controller 3 still runs", plan.Errors, StringComparison.Ordinal);
+        Assert.Contains("controller 3 is still running", plan.Errors, StringComparison.Ordinal);
     }
 }

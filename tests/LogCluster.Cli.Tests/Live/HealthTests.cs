@@ -117,12 +117,12 @@ public sealed class HealthTests
         await logctl.LinesAsync("topics create far --assignment 3 --config min.insync.replicas=1");
         await logctl.LinesAsync("partitions move far --to 2 --execute");
         var told = "";
-        for (var attempt = 0; attempt < 5 && !told.Contains("broker 3 runs", StringComparison.Ordinal); attempt++)
+        for (var attempt = 0; attempt < 5 && !told.Contains("broker 3 is running", StringComparison.Ordinal); attempt++)
             told = (await logctl.RunAsync("health --disk-full 100")).Output;
-        Assert.Contains("broker 3 runs, but 127.0.0.1:1 cannot be reached from here", told, StringComparison.Ordinal);
-        Assert.True(Regex.IsMatch(told, "(?s)leaders +ok.*replicas +ok.*moves +ok +1 partition on the way"), told);
+        Assert.Contains("broker 3 is running, but 127.0.0.1:1 cannot be reached from here", told, StringComparison.Ordinal);
+        Assert.True(Regex.IsMatch(told, "(?s)leaders +ok.*replicas +ok.*moves +ok +1 partition being reassigned"), told);
         await logctl.LinesAsync("topics create lonely --assignment 1");
-        Assert.Matches("warning +these topics have one replica.*lonely", (await logctl.RunAsync("health --disk-full 100")).Output);
+        Assert.Matches("warning +these topics have replication factor 1.*lonely", (await logctl.RunAsync("health --disk-full 100")).Output);
     }
 
     [Fact]

@@ -11,7 +11,7 @@ public sealed class MigrationAdviceTests
         using var directory = new TemporaryDirectory();
         var (port, logctl) = (Ports.Free([.. SecurityFiles.PortOffsets, 3, 4]), new Logctl().In(directory.Path));
         var move = $"migrate rabbitmq --from amqp://admin:wrong@127.0.0.1 --to amqp://127.0.0.1:1 --from-api https://127.0.0.1:{port + 4}";
-        (await logctl.RunAsync(move)).Failed(1, "name its address with --from-api");
+        (await logctl.RunAsync(move)).Failed(1, "specify its address with --from-api");
 
         await logctl.LinesAsync($"security init . --hosts 127.0.0.1 --port {port}");
         using var node = new RunningNodes(

@@ -13,7 +13,7 @@ public sealed class OfflineStateTests
 {
     private const string NoGroups = "the groups in __consumer_offsets-1 are offline";
     private const string NoTransactions = "the transactions in __transaction_state-1 are offline";
-    private const string NoQueue = "a part of the state of share group";
+    private const string NoQueue = "part of the state of share group";
 
     private static readonly string Readers = NameOn(0, "readers");
     private static readonly string Workers = NameOn(0, "workers");
@@ -35,7 +35,7 @@ public sealed class OfflineStateTests
         ["trace orders:0:0", Readers, NoGroups],
         ["groups list", Readers, NoGroups],
         ["groups describe", Readers, NoGroups, NoQueue],
-        ["groups diagnose", Readers, "cannot be judged: its state", NoGroups],
+        ["groups diagnose", Readers, "has an unknown status: its state", NoGroups],
         ["offsets list", Readers, NoGroups, NoQueue],
         [$"offsets describe {Workers}", "jobs", NoQueue],
         ["offsets lag", Readers, NoGroups, NoQueue],
@@ -44,12 +44,12 @@ public sealed class OfflineStateTests
         [$"offsets history {Readers}", "orders"],
         [$"offsets history {Workers}"],
         [$"offsets export {Readers}", "orders"],
-        ["deadletters list", Letters, "count as open"],
-        [$"deadletters show {Letters}", "count as open"],
+        ["deadletters list", Letters, "are shown as waiting"],
+        [$"deadletters show {Letters}", "are shown as waiting"],
         ["exchanges describe", "orders.delayed"],
         ["exchanges pending orders.delayed", "later"],
         ["queues list", Readers, Workers, NoQueue],
-        [$"queues describe {Workers}", "cannot be judged: its state", NoQueue],
+        [$"queues describe {Workers}", "has an unknown status: its state", NoQueue],
         ["queues connections"],
         ["queues links"],
         ["txn list", Copier, NoTransactions],

@@ -36,7 +36,10 @@ public sealed class OwnersTests
 
         await logctl.LinesAsync("exchanges bind secret-in secret-out");
         await logctl.LinesAsync("acls add alice all topic/secret-out");
-        await UntilHealthSaysAsync("has lost a right: User:ANONYMOUS may not write topic/secret-out", "target secret-out gets nothing");
+        await UntilHealthSaysAsync(
+            "no longer has a required permission: User:ANONYMOUS may not write topic/secret-out",
+            "target secret-out gets nothing"
+        );
 
         using var http = new HttpClient { BaseAddress = new Uri($"http://{address}") };
         Assert.Contains("exchange=\"secret-in", await http.GetStringAsync("/metrics"), StringComparison.Ordinal);

@@ -17,7 +17,7 @@ public sealed class QueueCommandTests
         var logctl = new Logctl(node.Bootstrap);
         Assert.Equal([hasAmqp ? "AMQP" : "share group on the new topic jobs"], await logctl.ColumnsAsync("queues create jobs", "kind"));
         await logctl.LinesAsync("queues create later");
-        (await logctl.RunAsync("queues create jobs")).Failed(1, "exists already");
+        (await logctl.RunAsync("queues create jobs")).Failed(1, "already exists");
         await logctl.LinesAsync("queues publish jobs --header from=test", "a\nb\nc");
 
         Assert.EndsWith("would discard", (await logctl.LinesAsync("queues skip jobs"))[^1], StringComparison.Ordinal);
@@ -52,7 +52,7 @@ public sealed class QueueCommandTests
         var logctl = new Logctl(nodes.Brokers.Bootstrap);
         await logctl.LinesAsync("queues create jobs");
         await logctl.LinesAsync("queues create jobs --topic orders");
-        (await logctl.RunAsync("queues purge jobs --execute")).Failed(1, "Name one with --vhost");
+        (await logctl.RunAsync("queues purge jobs --execute")).Failed(1, "Select one with --vhost");
         await logctl.LinesAsync("queues delete jobs --vhost '' --execute");
         await logctl.LinesAsync("queues publish jobs", "kept");
 

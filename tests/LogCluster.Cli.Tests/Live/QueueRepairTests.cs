@@ -51,7 +51,7 @@ public sealed class QueueRepairTests
             await logctl.LinesAsync($"queues create {queue}");
         await logctl.LinesAsync("queues publish from", "aa\nbb");
         foreach (var target in (string[])["short", "small"])
-            (await logctl.RunAsync($"queues move from {target} --execute")).Failed(1, "do not fit");
+            (await logctl.RunAsync($"queues move from {target} --execute")).Failed(1, "would exceed the length limit");
 
         using var admin = Connect(node);
         var survey = new QueueSurvey(admin, CancellationToken.None);
@@ -82,7 +82,7 @@ public sealed class QueueRepairTests
         await logctl.UntilAsync("3", "queues describe parked", "ready");
         await logctl.LinesAsync("queues skip parked --offset 1 --execute");
         Assert.Equal(["2"], await logctl.ColumnsAsync("deadletters redrive parked", "records"));
-        Assert.Contains("writes to mails-queue with your rights", (await logctl.RunAsync("queues redrive parked")).Succeeded().Errors);
+        Assert.Contains("writes to mails-queue with your permissions", (await logctl.RunAsync("queues redrive parked")).Succeeded().Errors);
         await logctl.LinesAsync("queues redrive parked --execute");
         Assert.Equal(["a", "c"], await logctl.ColumnsAsync("queues peek mails", "value"));
         await logctl.UntilAsync("0", "queues describe parked", "ready");

@@ -19,7 +19,7 @@ public sealed class QueueSkipTests
         Assert.Equal(["a"], await logctl.LinesAsync($"{Take} 1"));
         Assert.Equal(["b"], await logctl.LinesAsync($"{Take} 1 --ack release"));
         Assert.Equal(["d"], await logctl.ColumnsAsync("offsets skip workers jobs:0 --offset 3 --execute", "value"));
-        (await logctl.RunAsync("offsets skip workers jobs:0 --offset 3")).Failed(1, "has finished offset 3");
+        (await logctl.RunAsync("offsets skip workers jobs:0 --offset 3")).Failed(1, "has already acknowledged offset 3");
         Assert.Contains("skips 3 records.", await PreviewAsync(5), StringComparison.Ordinal);
         Assert.Contains("reads 2 records again.", await PreviewAsync(0), StringComparison.Ordinal);
         Assert.Equal(["b"], await logctl.ColumnsAsync("offsets skip workers jobs:0 --execute", "value"));

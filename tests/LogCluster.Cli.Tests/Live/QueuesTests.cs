@@ -47,7 +47,7 @@ public sealed class QueuesTests(LiveBroker live) : IClassFixture<LiveBroker>
             $"topics apply {directory.Write("t.json", """[{"name":"s"},{"group":"s","config":{"share.retry.backoff.ms":600000}}]""")}"
         );
         await Logctl.LinesAsync("produce s", "1\n2\n3\n4\n5\n6");
-        (await Logctl.RunAsync("consume s --share-group s -n 2 --ack release")).Failed(0, "cost each of the 2 records an attempt");
+        (await Logctl.RunAsync("consume s --share-group s -n 2 --ack release")).Failed(0, "cost each of the 2 records a delivery attempt");
         await Logctl.LinesAsync("consume s --share-group s -n 1 --ack reject");
         await Logctl.UntilAsync("3 0 2 1", "groups describe s", "available", "acquired", "waiting", "dead");
         await Logctl.LinesAsync("config alter group/s --set errors.deadletterqueue.topic.name=dlq.s");

@@ -24,7 +24,7 @@ public sealed class SchemasTests
         await own.LinesAsync("topics create t --partitions 1");
         (await foreign.RunAsync("produce t -K = --key-schema latest --value-schema 2", "\"k\"={\"sku\":\"A7\"}\n\"k\"={}")).Failed(
             1,
-            "Line 2 does not fit its schema. $.sku is missing"
+            "Line 2 does not match its schema. $.sku is missing"
         );
         Assert.Equal(["\"k\"\t{\"sku\":\"A7\"}"], await foreign.LinesAsync("consume t --keys"));
         (await own.RunAsync("consume t")).Failed(0, "seems to have the schema 2");
@@ -49,7 +49,7 @@ public sealed class SchemasTests
 
         await own.LinesAsync("schemas register here - --type json", "{}");
         await foreign.LinesAsync("schemas register there - --type protobuf", "message A {}");
-        (await own.RunAsync($"schemas import {url} --execute")).Failed(1, "the id 4 of there means another schema here");
+        (await own.RunAsync($"schemas import {url} --execute")).Failed(1, "the id 4 of there identifies another schema here");
     }
 
     [Fact]

@@ -102,7 +102,11 @@ public sealed class ScriptedIncidentTests
         await cluster.Nodes[6 - dead - survivor - 1].KillAsync();
         await UntilLoggedAsync(cluster, "No majority of controllers for ", " do not respond, and 2 of 3 are needed");
         Assert.Equal(0, await SumAsync("logcluster_controller_active", survivor));
-        Assert.Contains("no controller leads: 1 of 3 respond", await ProblemsAsync(logctl, "controllers"), StringComparison.Ordinal);
+        Assert.Contains(
+            "there is no active controller: 1 of 3 respond",
+            await ProblemsAsync(logctl, "controllers"),
+            StringComparison.Ordinal
+        );
     }
 
     /// <summary>Writes a record to each partition, twice.</summary>

@@ -18,7 +18,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
     public async Task Three_nodes_replicate_and_their_private_files_are_never_overwritten()
     {
         await StartAsync(nodes: 3);
-        (await new Logctl().RunAsync($"security init {_directory.Path}")).Failed(1, "overwrites nothing");
+        (await new Logctl().RunAsync($"security init {_directory.Path}")).Failed(1, "never overwrites files");
         foreach (var name in new[] { "ca.key", "admin.properties", "admin.librdkafka.conf", "node-2/node.pem", "node-2/server.properties" })
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, new FileInfo(Path.Combine(_directory.Path, name)).UnixFileMode);
         await AsAdminAsync("topics create t");

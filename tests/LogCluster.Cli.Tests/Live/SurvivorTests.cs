@@ -63,7 +63,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
             .EndedWith(1)
             .Objects.ToDictionary(check => check.GetProperty("area").GetString()!, check => check.GetProperty("details").ToString());
         Assert.Matches(@"Clients cannot write to 6 of 6 partitions, nor read \d of them", health["clients"]);
-        Assert.Contains("no controller leads: 1 of 3 respond", health["controllers"], StringComparison.Ordinal);
+        Assert.Contains("there is no active controller: 1 of 3 respond", health["controllers"], StringComparison.Ordinal);
         Assert.Contains("the last resort is logcluster recover-quorum", health["controllers"], StringComparison.Ordinal);
         Assert.Contains("could not be checked: no leader for ", health["groups"], StringComparison.Ordinal);
         Assert.Contains("broker 2", health["brokers"], StringComparison.Ordinal);
@@ -152,7 +152,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         // It has a coordinator, but no assignment can be committed.
         (await Logctl.RunAsync($"consume orders --group {survivor.KeptGroup}")).Failed(
             1,
-            $"The coordinator of group {survivor.KeptGroup} cannot store anything: __consumer_offsets-"
+            $"The coordinator of group {survivor.KeptGroup} cannot write to its log: __consumer_offsets-"
         );
     }
 
@@ -175,7 +175,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     [InlineData("partitions moves", "The controllers have no majority")]
     [InlineData("topics create another", "The controllers have no majority")]
     [InlineData("produce orders --partition 1", "no majority")]
-    [InlineData("produce orders --partition 0", "The controllers have no majority, so a new producer gets no id")]
+    [InlineData("produce orders --partition 0", "The controllers have no majority, so they cannot allocate a producer id")]
     public async Task One_sentence_says_what_is_missing(string typed, string because)
     {
         var errors = (await Logctl.RunAsync(typed, "x")).Failed(1, because).Errors;

@@ -43,7 +43,11 @@ public sealed class TieredTopicTests : IDisposable
         Assert.Equal([$"{remoteBytes}"], await logctl.ColumnsAsync("topics describe old", "remoteBytes"));
         Assert.Contains("IN BUCKET", (await logctl.LinesAsync("topics describe old"))[0], StringComparison.Ordinal);
         Assert.DoesNotContain("IN BUCKET", (await logctl.LinesAsync("topics describe plain"))[0], StringComparison.Ordinal);
-        Assert.Contains($"the bucket has {remoteBytes} B", (await logctl.RunAsync("health")).Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains(
+            $"tiered storage contains {remoteBytes} B",
+            (await logctl.RunAsync("health")).Succeeded().Output,
+            StringComparison.Ordinal
+        );
         Assert.Equal(["1"], await logctl.ColumnsAsync("search old --text needle", "offset"));
         Assert.Equal(["1"], await logctl.ColumnsAsync("offsets peek billing --count 1", "offset"));
         Assert.Contains("first", (await logctl.RunAsync("queues peek workers")).Succeeded().Output, StringComparison.Ordinal);
@@ -95,15 +99,15 @@ public sealed class TieredTopicTests : IDisposable
 
         var health = await Wait.ForAsync(
             () => logctl.RunAsync("health"),
-            result => result.Output.Contains("is full in", StringComparison.Ordinal)
+            result => result.Output.Contains("will be full in", StringComparison.Ordinal)
         );
         var cause =
-            $"in trouble with the bucket: old-0; uploads, remote deletions and local retention are paused: "
+            $"with tiered storage errors: old-0; uploads, remote deletions and local retention are paused: "
             + $"the directory {Bucket} does not exist";
         Assert.Contains(cause, health.EndedWith(1).Output, StringComparison.Ordinal);
         await Wait.ForAsync(
             () => console.CallAsync(HttpMethod.Get, "health"),
-            view => view.Contains(cause, StringComparison.Ordinal) && view.Contains("is full in", StringComparison.Ordinal)
+            view => view.Contains(cause, StringComparison.Ordinal) && view.Contains("will be full in", StringComparison.Ordinal)
         );
         await stop.CancelAsync();
         await producing;
@@ -120,7 +124,7 @@ public sealed class TieredTopicTests : IDisposable
         await logctl.LinesAsync($"topics create old {Tiered}");
         await logctl.LinesAsync("produce old", "first\nsecond\nlast");
         await logctl.UntilAsync("0 3 0", "topics describe old", "logStartOffset", "logEndOffset", "localBytes");
-        Assert.Contains("Aiven's plug-in", (await logctl.RunAsync("migrate check")).EndedWith(1).Output, StringComparison.Ordinal);
+        Assert.Contains("Aiven's plugin", (await logctl.RunAsync("migrate check")).EndedWith(1).Output, StringComparison.Ordinal);
         Directory.Delete(Bucket, recursive: true);
         await logctl.LinesAsync("offsets commit billing --offset old:0=1 --execute");
 

@@ -39,7 +39,7 @@ public sealed class UsersTests
         using var directory = new TemporaryDirectory();
         var logctl = new Logctl(node.Bootstrap);
         Assert.Contains(
-            "The ACLs of shop wait",
+            "Skipped the ACLs of shop",
             (await logctl.RunAsync(Apply(directory, "read"))).Succeeded().Errors,
             StringComparison.Ordinal
         );
@@ -66,9 +66,9 @@ public sealed class UsersTests
         await using var node = await BrokerProcess.StartAsync(Authorizer);
         var logctl = new Logctl(node.Bootstrap);
         (await logctl.RunAsync("tenants create shop --generate --produce 2MB --max-groups 5 --max-offsets none")).Succeeded();
-        (await logctl.RunAsync("tenants create shop.eu --generate")).Failed(2, "no prefix contains another");
+        (await logctl.RunAsync("tenants create shop.eu --generate")).Failed(2, "prefixes cannot overlap");
         (await logctl.RunAsync("acls add eve read group/ba*")).Succeeded();
-        (await logctl.RunAsync("tenants create bank --generate")).Failed(1, "is not free");
+        (await logctl.RunAsync("tenants create bank --generate")).Failed(1, "is already in use");
         (await logctl.RunAsync("quotas set user/* client-id/app --mutations 0.5")).Succeeded();
         Assert.Matches(
             @"^shop,shop\.,\W*group_limit=5\W+partition_limit=1000\W+producer_byte_rate=2000000\W+producer_limit=200000\W+transactional_id",

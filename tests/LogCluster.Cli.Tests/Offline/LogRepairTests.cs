@@ -20,7 +20,7 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         Assert.Equal(original, await File.ReadAllBytesAsync(segment));
 
         // It gives up records, so it does not repair all partitions at once.
-        (await logctl.RunAsync($"log repair {copy.Path} --execute")).Failed(2, "Name each partition");
+        (await logctl.RunAsync($"log repair {copy.Path} --execute")).Failed(2, "Specify each partition");
         (await logctl.RunAsync($"log repair {Path.GetDirectoryName(segment)} --execute")).Succeeded();
         Assert.Equal(original, await File.ReadAllBytesAsync($"{segment}.damaged"));
         (await logctl.RunAsync($"log verify {Path.GetDirectoryName(segment)}")).Succeeded();
@@ -155,8 +155,8 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     [Theory]
     [InlineData("log repair /nonexistent", 1, "is not a data directory")]
     [InlineData("log repair /nonexistent --dry-run --execute", 2, "not both")]
-    [InlineData("log verify", 2, "Name data directories, or use --cluster")]
-    [InlineData("log verify /nonexistent --cluster", 2, "Name data directories, or use --cluster")]
+    [InlineData("log verify", 2, "Specify data directories, or use --cluster")]
+    [InlineData("log verify /nonexistent --cluster", 2, "Specify data directories, or use --cluster")]
     public async Task Wrong_command_lines_are_explained(string words, int exitCode, string because) =>
         (await new Logctl().RunAsync(words)).Failed(exitCode, because);
 

@@ -96,7 +96,7 @@ public sealed class AmqpNodeTests
         await client.DeclareAsync("orders");
         await client.DeclareAsync("invoices");
         var report = await check.OutputAsync();
-        Assert.Single(report.Split('\n'), line => line.Contains("temporary queues end"));
+        Assert.Single(report.Split('\n'), line => line.Contains("Kafka has no AMQP listeners"));
         Assert.DoesNotContain("flush.policy", report);
     }
 

@@ -166,7 +166,7 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         Assert.Equal("-1", await ReadAsync("config describe topic/billing --key retention.ms", "value"));
         Assert.Contains("AMQP queue", (await Logctl("config alter topic/billing --set retention.ms=1s").TryAsync()).Errors);
         Assert.Contains("AMQP queue", (await Logctl("topics trim billing-queue --to latest --execute").TryAsync()).Errors);
-        Assert.Contains("The AMQP queue billing goes", (await Logctl("topics delete billing-queue").TryAsync()).Errors);
+        Assert.Contains("also deletes the AMQP queue billing", (await Logctl("topics delete billing-queue").TryAsync()).Errors);
         await Logctl("offsets reset billing --topic billing --to latest --execute").OutputAsync();
         Assert.Equal("billing-queue billing-queue 1", await ReadAsync("offsets list billing", "group", "topic", "offset"));
 

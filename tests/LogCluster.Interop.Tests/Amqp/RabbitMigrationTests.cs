@@ -59,7 +59,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
                 using var lines = new StreamReader(printed);
                 while (await lines.ReadLineAsync() is { } line)
                 {
-                    if (hasWaited || !line.Contains("refuses messages", StringComparison.Ordinal))
+                    if (hasWaited || !line.Contains("rejects messages", StringComparison.Ordinal))
                         continue;
                     hasWaited = true;
                     await to.Api.ExpectAsync(204, "DELETE policies/shop/full");
@@ -105,7 +105,7 @@ public sealed class RabbitMigrationTests(ITestOutputHelper output)
             RedirectStandardOutput = true,
         };
         using var run = Process.Start(start)!;
-        await Wait.UntilAsync(async () => (await run.StandardError.ReadLineAsync())!.Contains("refuses", StringComparison.Ordinal));
+        await Wait.UntilAsync(async () => (await run.StandardError.ReadLineAsync())!.Contains("rejects", StringComparison.Ordinal));
         await old.PublishAsync("bills", "late");
         await to.Api.ExpectAsync(204, "DELETE policies/shop/full");
         await run.WaitForExitAsync();

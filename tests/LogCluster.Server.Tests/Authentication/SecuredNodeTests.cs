@@ -176,7 +176,7 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     {
         Assert.Contains("speaks TLS", await ErrorAsync(node.Sasl), StringComparison.Ordinal);
         Assert.Contains("not trusted here", await ErrorAsync(node.Sasl, "security.protocol=SSL"), StringComparison.Ordinal);
-        Assert.Contains("requires a login with PLAIN or", await ErrorAsync(node.Sasl, ByCertificate), StringComparison.Ordinal);
+        Assert.Contains("requires authentication with PLAIN or", await ErrorAsync(node.Sasl, ByCertificate), StringComparison.Ordinal);
         Assert.Contains("may require a client certificate", await ErrorAsync(node.Ssl, ByCertificate[..2]), StringComparison.Ordinal);
         Assert.Contains("has no SASL", await ErrorAsync(node.Ssl, [.. node.Login("PLAIN"), node.AliceStore]), StringComparison.Ordinal);
         Assert.Contains(

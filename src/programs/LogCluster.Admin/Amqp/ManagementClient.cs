@@ -121,7 +121,9 @@ public sealed class ManagementClient(Cluster cluster)
     internal async Task PublishAsync(string host, string queue, byte[] body, IEnumerable<KeyValuePair<string, string>> headers)
     {
         if (body.Length > BodyBytesMax)
-            throw new AdminException($"A message for an AMQP queue may have at most {BodyBytesMax} bytes here. Send it with a client.");
+            throw new AdminException(
+                $"This tool can publish at most {BodyBytesMax} bytes to an AMQP queue. Use an AMQP client for larger messages."
+            );
         var properties = new JsonObject { ["delivery_mode"] = 2 };
         if (TableOf(headers, isTyped: false) is { Count: > 0 } table)
             properties["headers"] = table;
@@ -309,7 +311,7 @@ public sealed class ManagementClient(Cluster cluster)
         return ResultOf(await cluster.CallAnyAsync(RpcCalls.ChangeAmqp, request)) switch
         {
             (0, _) => throw new AdminException(
-                $"{broker.Address} is too old to change anything of AMQP for this tool. Use the management API."
+                $"{broker.Address} is too old for this tool to change AMQP resources. Upgrade it, or use the management API."
             ),
             (< 300, var json) => json,
             var (status, json) => throw RefusalOf(status, json),

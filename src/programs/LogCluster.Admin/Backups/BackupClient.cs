@@ -97,7 +97,7 @@ public sealed class BackupClient(Cluster cluster)
             await Task.Delay(PollPause, cluster.Time, cancellation);
             var next = (await CallAsync(BackupAction.DescribeRestore)).Restore;
             if (next is { IsRunning: true } && next.RunId != report.RunId)
-                throw new AdminException("Another command has begun a restore, so this one stops watching.");
+                throw new AdminException("Another command started a restore, so this command no longer reports progress.");
             report = next?.RunId == report.RunId ? next : (await CallAsync(BackupAction.Restore, request)).Restore!;
         }
 
@@ -122,7 +122,7 @@ public sealed class BackupClient(Cluster cluster)
             BackupAction.List => "Cannot list the restore points",
             BackupAction.Stop => "Cannot stop the backup",
             BackupAction.CancelRestore => "Cannot cancel the restore",
-            BackupAction.Release => "Cannot release the topics",
+            BackupAction.Release => "Cannot resume retention",
             _ => "Cannot restore",
         };
 
@@ -137,6 +137,8 @@ public sealed class BackupClient(Cluster cluster)
         async Task<RpcResult<BackupResponse>> SendToAsync(BrokerConnection broker) =>
             await broker.Rpc.CallAsync(call, request) is { Code: not ErrorCode.UnsupportedVersion } served
                 ? served
-                : throw new AdminException($"{broker.Address} has no backups: it is no broker of LogCluster, or an older one.");
+                : throw new AdminException(
+                    $"{broker.Address} does not support backups: it runs Apache Kafka or an older LogCluster version."
+                );
     }
 }

@@ -124,7 +124,7 @@ public sealed class BrokerConnection : IDisposable
             if (offer.Body.ErrorCode != ErrorCode.UnsupportedSaslMechanism)
                 throw;
             throw new NoBrokerException(
-                [new LoginException($"{Address} requires a login with {string.Join(" or ", offer.Body.Mechanisms)}.")],
+                [new LoginException($"{Address} requires authentication with {string.Join(" or ", offer.Body.Mechanisms)}.")],
                 AdminFault.CredentialsMissing
             );
         }

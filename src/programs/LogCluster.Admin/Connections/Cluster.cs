@@ -391,7 +391,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         var topic = (await DescribeAsync([name])).Require(name);
         return expectedId is null || expectedId == $"{topic.Id}"
             ? topic
-            : throw new AdminException($"{name} is not the topic that you looked at: it has another id.");
+            : throw new AdminException($"Topic {name} was recreated since the preview: it has another id.");
     }
 
     /// <summary>Returns the last known description, and requests a new one only if a topic is missing.</summary>

@@ -62,11 +62,11 @@ public sealed class CoordinatorCalls(Cluster cluster)
     {
         var hasLeader = lost is { HasLeader: true };
         var effect = hasLeader
-            ? $"The coordinator of {kind.Noun} {name} cannot store anything"
+            ? $"The coordinator of {kind.Noun} {name} cannot write to its log"
             : $"{char.ToUpperInvariant(kind.Noun[0])}{kind.Noun[1..]} {name} has no coordinator";
         var prospect = hasController
             ? ""
-            : $", and the controllers have no majority to {(hasLeader ? "go on without it" : "elect another")}";
+            : $", and the controllers have no majority to {(hasLeader ? "continue without it" : "elect another")}";
         return new($"{effect}: {(lost is null ? "the last one does not respond" : $"{lost}")}{prospect}.", lost);
     }
 

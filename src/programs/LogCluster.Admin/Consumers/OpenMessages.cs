@@ -49,8 +49,8 @@ public sealed class OpenMessages
         IsExact
             ? this
             : throw new AdminException(
-                $"The queue {queue} has finished some messages out of order, and does not say which: "
-                    + $"it has priorities, or Apache Kafka or an older node keeps its state. {work} would repeat them."
+                $"The queue {queue} has messages that were acknowledged out of order, and cannot list them: it has priorities, or "
+                    + $"Apache Kafka or an older node stores its state. {work} would repeat them."
             );
 
     /// <summary>False for a record that the queue is known to have finished.</summary>

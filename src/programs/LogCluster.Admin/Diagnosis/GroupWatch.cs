@@ -37,7 +37,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
         var startedAt = time.GetTimestamp();
         var open = FindUndecided();
         using var notice = admin.Cluster.Waits.Begin(() =>
-            $"commits of {Excerpt.OfNames(open)}, at most {limit.TotalSeconds:0} s: this cluster does not remember how groups progress"
+            $"commits of {Excerpt.OfNames(open)}, at most {limit.TotalSeconds:0} s: this cluster does not track group progress"
         );
         for (; open.Count > 0 && time.GetElapsedTime(startedAt) < limit; open = FindUndecided())
         {

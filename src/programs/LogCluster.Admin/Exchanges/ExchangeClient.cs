@@ -73,7 +73,7 @@ public sealed class ExchangeClient(AdminClient admin)
         if (declared is [{ Topic: { } topic }] && await FindAsync([topic]) is [var delays])
             return delays;
         if (declared.Count > 0)
-            throw new AdminException($"{name} is an exchange of AMQP, and not one topic with pending messages.");
+            throw new AdminException($"{name} is an AMQP exchange, so it has no single topic with pending messages.");
         await admin.Cluster.RequireTopicAsync(name);
         // This throws if the user may not see the settings.
         await admin.Configs.ReadAsync(ResourceName.Topic(name), TypeKey);
@@ -100,7 +100,9 @@ public sealed class ExchangeClient(AdminClient admin)
             if (result.Code == ErrorCode.UnsupportedVersion)
             {
                 foreach (var index in request.Partitions)
-                    WaitReason.Other("a node of Kafka leads a partition, and delivers nothing").AddTo(reports[index] = new());
+                    WaitReason
+                        .Other("an Apache Kafka broker leads a partition, and cannot deliver its messages")
+                        .AddTo(reports[index] = new());
                 return [];
             }
 
@@ -167,7 +169,7 @@ public sealed class ExchangeClient(AdminClient admin)
     {
         var exchange = await RequireAsync(name);
         if (exchange.Topic.Name != name)
-            throw new AdminException($"{name} is an exchange of AMQP, whose clients change its bindings.");
+            throw new AdminException($"{name} is an AMQP exchange. Change its bindings with an AMQP client or the management API.");
         if (adds)
             await RequireTargetsAsync(bindings);
         else if (bindings.Except(exchange.Bindings, StringComparer.Ordinal).FirstOrDefault() is { } unknown)

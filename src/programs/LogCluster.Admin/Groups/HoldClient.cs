@@ -16,7 +16,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
         await RequireLogClusterAsync(group);
         var description = await groups.DescribeAsync(group);
         return description is { Type: "classic", ProtocolType: not (ConsumerProtocol.Type or "") and var type }
-            ? throw new AdminException($"Group {group} is for {type} and has no consumers, so it cannot be held.")
+            ? throw new AdminException($"Group {group} has protocol type {type} and no consumers, so it cannot be paused.")
             : description;
     }
 
@@ -60,7 +60,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
     public async Task RequireLogClusterAsync(string group)
     {
         if (await notes.FetchAsync(group) is null)
-            throw new AdminException($"This needs LogCluster, but Apache Kafka or an older node coordinates group {group}.");
+            throw new AdminException($"This operation requires LogCluster, but Apache Kafka or an older node coordinates group {group}.");
     }
 
     private async Task WaitForPauseAsync(string group)
@@ -74,8 +74,8 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
         {
             if (delay.IsOver)
                 throw new AdminException(
-                    $"Group {group} is held, but a member still has partitions. "
-                        + "Stop the one that hangs, or wait for its max.poll.interval.ms: "
+                    $"Group {group} is paused, but a member still has partitions. Stop the unresponsive member, or wait for its "
+                        + "max.poll.interval.ms: "
                         + Excerpt.OfNames([
                             .. (await groups.DescribeAsync(group))
                                 .Members.Where(member => member.Partitions?.Count > 0)

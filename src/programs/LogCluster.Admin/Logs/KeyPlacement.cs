@@ -53,10 +53,10 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
         {
             [var only] => only,
             [_, ..] several => throw Unknown($"this key is in the partitions {string.Join(" and ", several.Order())}"),
-            _ when coverage == Coverage.Denied => throw Unknown("you may not read where this key is"),
-            _ when coverage == Coverage.Beginning && isTombstone => throw Unknown("it is too large to search for this key"),
+            _ when coverage == Coverage.Denied => throw Unknown("you lack the read permission to find this key's partition"),
+            _ when coverage == Coverage.Beginning && isTombstone => throw Unknown("the topic is too large to search for this key"),
             _ when _fitting is [var partitioner, ..] => UsualPartitions.Of(key, topic.Partitions.Count, partitioner),
-            _ => throw Unknown("this key was not found, and no usual partitioner explains where the others are"),
+            _ => throw Unknown("this key was not found, and the other keys match no known partitioner"),
         };
     }
 

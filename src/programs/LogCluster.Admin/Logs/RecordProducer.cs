@@ -159,6 +159,6 @@ internal sealed record ProducerIdentity(long Id, short Epoch)
     private static async Task RequireControllerAsync(Cluster cluster)
     {
         if (!await cluster.WaitForControllerAsync())
-            throw new AdminException("The controllers have no majority, so a new producer gets no id.", AdminFault.NoProducerId);
+            throw new AdminException("The controllers have no majority, so they cannot allocate a producer id.", AdminFault.NoProducerId);
     }
 }

@@ -51,8 +51,8 @@ public static class LayoutReader
         {
             if (move.Target.Where(id => !inService.Contains(id)).ToList() is [var missing, ..])
                 throw new AdminException(
-                    $"Broker {missing} is out of service, so {move.Partition.Id} and others could not finish a move. "
-                        + "Start it, or drain it, too."
+                    $"Broker {missing} is out of service, so {move.Partition.Id} and others could not be reassigned. Start it, or "
+                        + "drain it, too."
                 );
         }
 

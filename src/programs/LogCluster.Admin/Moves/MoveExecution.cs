@@ -55,7 +55,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
                 if (done < own.Count && (cancellation.IsCancellationRequested || isOverdue))
                 {
                     throw new AdminException(
-                        $"Partitions moved: {done} of {own.Count}, with {movingCount} still under way.",
+                        $"Partitions moved: {done} of {own.Count}, with {movingCount} still in progress.",
                         AdminFault.MovesUnfinished
                     );
                 }
@@ -89,7 +89,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
         {
             if (move.Adding.Where(id => missing.Contains(id) && _missing.Contains(id)).ToList() is [var id, ..])
                 throw new AdminException(
-                    $"Broker {id} is out of service, so {move.Partition} cannot finish its move.",
+                    $"Broker {id} is out of service, so {move.Partition} cannot finish its reassignment.",
                     AdminFault.MoveTargetLost
                 );
         }

@@ -102,7 +102,8 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
     /// <summary>Finds the resource with these key values, and says what its deletion takes with it.</summary>
     public async Task<(Values Resource, List<PlanWarning> Warnings)> PlanDeletionAsync(Values keys)
     {
-        var found = await FindAsync(keys) ?? throw new AdminException($"There is no such {kind.Singular}, or you may not see it.");
+        var found = await FindAsync(keys)
+            ?? throw new AdminException($"There is no such {kind.Singular}, or you lack permission to see it.");
         if (kind == AmqpKind.VirtualHosts)
             return (
                 found,

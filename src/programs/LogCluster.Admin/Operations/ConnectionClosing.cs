@@ -13,7 +13,7 @@ public sealed class ConnectionClosing(AdminClient admin)
         (await _amqp.ConnectionsAsync()).FindAll(one => one.Name == name || one.Name.Split(' ')[0] == name || one.Client == name)
             is [_, ..] found
             ? new(found, [new PlanWarning.ConnectionsClosed(found.Count)])
-            : throw new AdminException($"There is no connection {name}, or you may not see it.");
+            : throw new AdminException($"There is no connection {name}, or you lack permission to see it.");
 
     public async Task ApplyAsync(ClosingPlan plan)
     {

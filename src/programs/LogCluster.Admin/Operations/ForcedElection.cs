@@ -21,7 +21,7 @@ public sealed class ForcedElection(AdminClient admin)
     public async Task ApplyAsync(IReadOnlyList<TopicPartition> partitions)
     {
         if (partitions.Count == 0)
-            throw new AdminException("None of these partitions waits for an election.");
+            throw new AdminException("None of these partitions requires an election.");
         foreach (var topic in (await admin.Reassignments.ElectLeadersAsync(partitions, isUnclean: true)).ReplicaElectionResults)
         {
             foreach (var result in topic.PartitionResult.Where(result => result.ErrorCode != ErrorCode.ElectionNotNeeded))

@@ -20,7 +20,7 @@ public sealed class MessageCancellation(AdminClient admin)
         return PendingMessage.Of(reports) is [_, ..] messages
             ? new(exchange, id, messages, [new PlanWarning.MessagesCancelled(id)])
             : throw new AdminException(
-                $"Exchange {exchangeName} has no pending message with the id '{id}'. One that is due already cannot be cancelled."
+                $"Exchange {exchangeName} has no pending message with the id '{id}'. A message that is already due cannot be cancelled."
             );
     }
 

@@ -64,7 +64,7 @@ public sealed class MessageSkip(AdminClient admin, string group, TopicPartition 
     {
         if (queue is not null && await _amqp.FindQueueAsync(queue.Vhost, queue.Name) is { HasDeadLetterExchange: true })
             throw new AdminException(
-                "Until the upgrade is finalized, a skip cannot use a dead-letter exchange. Name a queue, or discard the message."
+                "Until the upgrade is finalized, a skip cannot use a dead-letter exchange. Specify a queue, or discard the message."
             );
         return
             (await admin.Groups.DescribeAsync(group)).IsQueue

@@ -110,7 +110,7 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
         await admin.Holds.RequireChangeableAsync(Group);
         var committed = await admin.Commits.FetchAsync(Group, isStable: true);
         if (IsRelative && Moves.Any(move => OffsetMove.Between(committed, move.Partition, move.To) != move))
-            throw new AdminException($"Group {Group} has committed other offsets meanwhile, so nothing was changed. Try again.");
+            throw new AdminException($"Group {Group} has committed other offsets since the preview, so nothing was changed. Try again.");
     }
 
     /// <param name="queues">Null unless it is a share group.</param>

@@ -12,7 +12,7 @@ public sealed class OffsetUndo(AdminClient admin, string group)
     {
         var change = await new OffsetHistory(admin, group, cancellation).FindUndoableAsync();
         if (expectedTimeMs is not null && change.TimeMs != expectedTimeMs)
-            throw new AdminException("Somebody has moved the offsets since your preview.");
+            throw new AdminException("The offsets have changed since your preview.");
         var committed = await admin.Commits.FetchAsync(group);
         var plan = await OffsetPlan.OfAsync(
             admin,

@@ -42,7 +42,7 @@ public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPa
     public async Task CancelAsync(List<MoveUnderWay> moves)
     {
         if (moves.Count == 0)
-            throw new AdminException("None of these partitions is moving.");
+            throw new AdminException("None of these partitions is being reassigned.");
         await ReassignAsync(moves.Select(move => (move.Partition, (IReadOnlyList<int>?)null)));
         await new MoveThrottle(admin, bytesPerSecond: null).OnCancelledAsync(moves);
     }

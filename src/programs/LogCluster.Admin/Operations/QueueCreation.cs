@@ -15,16 +15,16 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
     public async Task<CreationPlan> PlanAsync()
     {
         if (queue.Name.Length == 0)
-            throw new AdminException("A queue needs a name.", AdminFault.InvalidInput);
+            throw new AdminException("A queue name is required.", AdminFault.InvalidInput);
         var wantsAmqp = queue.Vhost is { Length: > 0 } || queue.Bindings.Length > 0;
         if (queue.Topic is not null && wantsAmqp)
             throw new AdminException("A share group on a topic has no virtual host and no bindings.", AdminFault.InvalidInput);
         if (queue.Topic is null && queue.Vhost is not "" && await _amqp.IsServedAsync())
             return await PlanDeclarationAsync(queue.Vhost ?? ManagementClient.DefaultHost);
         if (wantsAmqp)
-            throw new AdminException("This broker does not serve AMQP, so a queue has no virtual host and no bindings.");
+            throw new AdminException("AMQP is disabled on this broker, so a queue has no virtual host and no bindings.");
         if (await admin.Groups.FindAsync(queue.Name) is not null)
-            throw new AdminException($"Group {queue.Name} exists already.");
+            throw new AdminException($"Group {queue.Name} already exists.");
         await ConfigureAsync(validateOnly: true);
         var topic = queue.Topic ?? queue.Name;
         var isNew = !(await admin.Cluster.DescribeAsync([topic])).Topics.ContainsKey(topic);
@@ -64,12 +64,12 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
     private async Task<CreationPlan> PlanDeclarationAsync(string host)
     {
         if (await _amqp.FindQueueAsync(host, queue.Name) is not null)
-            throw new AdminException($"The queue {queue.Name} exists already.");
+            throw new AdminException($"The queue {queue.Name} already exists.");
         // The first declaration in a virtual host creates its standard exchanges.
         foreach (var (exchange, _) in queue.Bindings.Select(Split).Where(one => !one.Exchange.StartsWith("amq.", StringComparison.Ordinal)))
         {
             if (!await _amqp.HasAsync("exchanges", host, exchange))
-                throw new AdminException($"There is no exchange {exchange} in the virtual host {host}, or you may not see it.");
+                throw new AdminException($"There is no exchange {exchange} in the virtual host {host}, or you lack permission to see it.");
         }
 
         return new(host, Topic: null, CreatesTopic: false);

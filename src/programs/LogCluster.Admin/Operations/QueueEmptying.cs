@@ -25,7 +25,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     public async Task<EmptyingPlan> PlanAsync()
     {
         var (ready, unacknowledged) = (
-            queue.Figures.Ready ?? throw new AdminException($"No node serves the queue {queue.Name} now, so its messages are unknown."),
+            queue.Figures.Ready ?? throw new AdminException($"The queue {queue.Name} is unavailable, so its messages cannot be read."),
             queue.Figures.Unacknowledged ?? 0
         );
         if (IsAmqpPurge)
@@ -85,7 +85,9 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     {
         // Records are read, written and ended by the names of their topics, which a new queue of the same name gets too.
         if (plan.TopicIds.Except(await TopicIdsAsync()).Select(topic => topic.Name).FirstOrDefault() is { } deleted)
-            throw new AdminException($"The topic {deleted} was deleted meanwhile, so no further message of {queue.Name} was ended.");
+            throw new AdminException(
+                $"The topic {deleted} was deleted during the operation, so no further messages were removed from {queue.Name}."
+            );
         await admin.Commits.EndBelowAsync(queue.RequireGroup(), ends);
     }
 
@@ -114,7 +116,8 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
             (count, bytes) = (count + 1, bytes + (record.Value?.Length ?? 0));
             if (count > into.Limit.Count || bytes > into.Limit.Bytes)
                 throw new AdminException(
-                    $"The messages of {queue.Name} do not fit into the length limit of {into.Name}, so they stay. Choose another queue."
+                    $"The messages of {queue.Name} would exceed the length limit of {into.Name}, so they were not moved. Choose "
+                        + "another queue."
                 );
             yield return record;
         }

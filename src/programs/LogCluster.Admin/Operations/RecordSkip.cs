@@ -56,8 +56,8 @@ public sealed class RecordSkip(AdminClient admin, string group)
             throw new AdminException($"Group {group} has not read {partition}.");
         if (queue.Outline is not { } outline)
             throw new AdminException(
-                $"Apache Kafka or an older node keeps the state of share group {group}, and cannot end a single record. "
-                    + "The group gives one up by itself after share.delivery.count.limit attempts."
+                $"Apache Kafka or an older node stores the state of share group {group}, and cannot skip a single record. The "
+                    + "group stops delivering a record after share.delivery.count.limit attempts."
             );
         var fetcher = await admin.Records.OpenAsync([partition], new OffsetPosition.At(Math.Max(0, offset ?? outline.SuspectOffset)));
         var record = await fetcher.ReadAsync(cancellation).FirstOrDefaultAsync(cancellation);
@@ -70,7 +70,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
         throw new AdminException(
             offset is null
                 ? $"Group {group} has no unread record in {partition}."
-                : $"Group {group} has finished offset {offset} of {partition}, or has not reached it, so nothing was skipped."
+                : $"Group {group} has already acknowledged offset {offset} of {partition}, or has not reached it, so nothing was skipped."
         );
     }
 

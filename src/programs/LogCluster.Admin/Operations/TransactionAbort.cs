@@ -13,7 +13,7 @@ public sealed class TransactionAbort(AdminClient admin)
         if (transaction.State != TransactionInfo.Ongoing)
             throw new AdminException($"Transaction {id} is not open: its state is {transaction.State}.");
         if (expectedStartMs is not null && transaction.StartedMs != expectedStartMs)
-            throw new AdminException($"That transaction of {id} has ended, and another one has begun.");
+            throw new AdminException($"That transaction of {id} has already completed, and a new transaction has started.");
         return new(transaction, [new PlanWarning.ProducerFenced(transaction)]);
     }
 

@@ -28,7 +28,7 @@ public sealed class WorkTakeover(AdminClient admin, ResourceName work)
     public Task ApplyAsync(TakeoverPlan plan) =>
         plan.Repetitions.Count > 0
             ? admin.Configs.ApplyAsync(work, plan.Repetitions, validateOnly: false)
-            : throw new AdminException($"No work of {work} lacks an owner.");
+            : throw new AdminException($"All background work of {work} already has an owner.");
 
     /// <summary>Null if the setting names none of these topics.</summary>
     private static ConfigChange? RepetitionOf(string key, string value, SortedSet<string> topics)

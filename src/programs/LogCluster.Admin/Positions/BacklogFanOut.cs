@@ -62,7 +62,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     {
         await admin.Holds.RequireLogClusterAsync(group);
         if (ExchangeName.Length > TopicClient.NameLengthMax)
-            throw new AdminException("The names of the group and the topic are too long for the name of one topic.");
+            throw new AdminException("The group and topic names are too long to form the fan-out topic name.");
         await RequireNoneAsync(admin, group);
         var description = await admin.Groups.DescribeAsync(group);
         var metadata = await admin.Cluster.DescribeAsync([topic, Target]);
@@ -169,7 +169,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         var isHandedBack = progress.IsDone && places.TrueForAll(place => place.First >= place.Second.To);
         return isHandedBack || places.TrueForAll(place => place.First == place.Second.From)
             ? progress
-            : throw Broken($"Group {group} was reset or went on reading");
+            : throw Broken($"Group {group} was reset or resumed consuming");
 
         static AdminException Broken(string fact) => new($"{fact} since the fan-out began.", AdminFault.FanOutBroken);
     }
@@ -239,7 +239,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
 
 /// <summary>A group cannot be released or fanned out, because a fan-out of this topic holds it.</summary>
 public sealed class HeldForFanOutException(string group, string topic)
-    : AdminException($"Group {group} is held for a fan-out of {topic}, which has to end first.")
+    : AdminException($"Group {group} is paused for a fan-out of {topic}, which you must finish or cancel first.")
 {
     public string Group => group;
 

@@ -38,8 +38,9 @@ internal sealed class FirstCommits(AdminClient admin, string group)
                 return offsets;
             if (delay.IsOver)
                 throw new AdminException(
-                    $"Group {group} has no commit for {Excerpt.OfNames([.. uncommitted.Except(offsets.Keys).Select(id => $"{id}")])}, "
-                        + "so it could skip records there after a hold.",
+                    $"Group {group} has no commit for "
+                        + $"{Excerpt.OfNames([.. uncommitted.Except(offsets.Keys).Select(id => $"{id}")])}, so it could skip records "
+                        + "there when it resumes.",
                     AdminFault.PositionUnknown
                 );
         }

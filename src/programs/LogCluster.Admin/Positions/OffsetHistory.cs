@@ -62,7 +62,7 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
                 $"The offsets of {group} before its last change are unknown: it had none, or Kafka has compacted them."
             );
         if (change.Moves.Count == 0)
-            throw new AdminException($"The last change of {group} was too large to keep, or has topics that you may not describe.");
+            throw new AdminException($"The last change of {group} was too large to store, or has topics that you may not describe.");
         var topics = (
             await admin.Cluster.DescribeAsync(change.Moves.Select(move => move.Partition.Topic).Distinct(StringComparer.Ordinal))
         ).Topics;

@@ -49,7 +49,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
         if (hosts is [""] && await FindShareGroupAsync(name) is { } group)
             return group.Declared is { } owner ? await RequireAsync(owner.Name, owner.Vhost) : await InfoOfAsync(group);
         if (hosts is not [{ Length: > 0 } only] || await _amqp.FindQueueAsync(only, name) is not { } queue)
-            throw new AdminException($"There is no queue {name}, or you may not see it.", AdminFault.QueueUnknown);
+            throw new AdminException($"There is no queue {name}, or you lack permission to see it.", AdminFault.QueueUnknown);
         return InfoOf(
             queue,
             [.. await _amqp.BindingsAsync(only, name)],
@@ -171,7 +171,7 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     {
         var group = RequireGroup();
         var partitions = Diagnosed?.Verdict.Partitions
-            ?? throw new AdminException($"You may not describe group {group} of the queue {Name}.")
+            ?? throw new AdminException($"You lack permission to describe group {group} of the queue {Name}.")
             {
                 Error = ErrorCode.GroupAuthorizationFailed,
             };

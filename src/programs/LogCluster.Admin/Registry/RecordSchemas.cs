@@ -108,7 +108,7 @@ public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
             _hasNoRegistry = e is RegistryException { Status: 0 };
             _outage =
                 e is not (SchemaException or RegistryException { Status: 403 or 404 }) ? e.Message
-                : _misses.Count >= MissesMax ? "Too many ids were unknown."
+                : _misses.Count >= MissesMax ? "Too many schema ids were unknown."
                 : null;
             _firstMissAt = _misses.Count == 0 || _outage is not null ? time.GetTimestamp() : _firstMissAt;
             _misses[tag] = e.Message;

@@ -67,7 +67,12 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
             json =>
                 json.GetProperty("is_compatible").GetBoolean()
                     ? []
-                    : [.. (json.Find("messages")?.EnumerateArray().Select(one => $"{one}") ?? []).DefaultIfEmpty("It is not compatible.")],
+                    :
+                    [
+                        .. (json.Find("messages")?.EnumerateArray().Select(one => $"{one}") ?? []).DefaultIfEmpty(
+                            "The schema is not compatible."
+                        ),
+                    ],
             source.AddTo([])
         );
 
@@ -173,7 +178,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         subject switch
         {
             null => $"/{root}",
-            "" => throw new AdminException("A subject needs a name.", AdminFault.InvalidInput),
+            "" => throw new AdminException("A subject name is required.", AdminFault.InvalidInput),
             _ => $"/{root}/{Uri.EscapeDataString(subject)}",
         };
 
@@ -195,7 +200,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         if (status == 0)
             throw new RegistryException(
                 status,
-                $"This cluster has no schema registry. {RegistryCall.ListenerKey} turns it on in LogCluster."
+                $"This cluster has no schema registry. To enable it in LogCluster, set {RegistryCall.ListenerKey}."
             );
         try
         {
@@ -212,7 +217,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         {
             throw new RegistryException(
                 status,
-                $"The response to {method} {target} has status {status}, and is not that of a schema registry."
+                $"The response to {method} {target} has status {status}, and did not come from a schema registry."
             );
         }
     }

@@ -38,7 +38,7 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
                 );
             if (ids[version.Id].FirstOrDefault(other => !other.Source.IsEquivalentTo(version.Source)) is { } rival)
                 throw new AdminException(
-                    $"Nothing was imported: the id {rival.Id} of {version.Subject} means another schema here, in {rival.Subject}."
+                    $"Nothing was imported: the id {rival.Id} of {version.Subject} identifies another schema here, in {rival.Subject}."
                 );
             foreach (var reference in version.Source.References)
                 Add((reference.Subject, reference.Version));

@@ -54,7 +54,7 @@ public sealed class AclClient(Cluster cluster)
     public async Task DeleteExactlyAsync(IReadOnlyList<Acl> acls, Action<IReadOnlyList<Acl>>? onDeleted = null)
     {
         if (!acls.All(acl => AclFilter.Exactly(acl).IsExact))
-            throw new AdminException("Nothing was deleted: name each part of the ACL, without Any or Match.");
+            throw new AdminException("Nothing was deleted: specify each field of the ACL, without Any or Match.");
         var deleted = await DeleteAsync(acls.Select(AclFilter.Exactly));
         if (deleted.Count > 0)
             onDeleted?.Invoke(deleted);

@@ -29,7 +29,7 @@ public sealed class UserClient(Cluster cluster)
     internal static void RequirePlainName(string? user)
     {
         if (user?.StartsWith("User:", StringComparison.Ordinal) == true)
-            throw new AdminException("Write the name alone: only ACLs put User: before it.", AdminFault.InvalidInput);
+            throw new AdminException("Omit the User: prefix, which only ACLs use.", AdminFault.InvalidInput);
     }
 
     /// <summary>Whether the user owns a delegation token that this client may see. An anonymous client sees none.</summary>

@@ -151,7 +151,7 @@ public sealed class TopicClient(Cluster cluster)
     public async Task<List<TopicOutcome>> CreateAsync(IReadOnlyList<string> names, TopicLayout layout, bool validateOnly)
     {
         if (names.Any(name => name.Length > NameLengthMax))
-            throw new AdminException($"The name of a topic has at most {NameLengthMax} characters.");
+            throw new AdminException($"A topic name may have at most {NameLengthMax} characters.");
         var request = new CreateTopicsRequest { TimeoutMs = cluster.TimeoutMs, ValidateOnly = validateOnly };
         foreach (var name in names)
         {

@@ -189,7 +189,8 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
 }
 
 /// <summary>A transaction does not hang, so it must be aborted by its id.</summary>
-public sealed class KnownTransactionException(string id) : AdminException("The coordinator can end this transaction in all its partitions.")
+public sealed class KnownTransactionException(string id)
+    : AdminException("The coordinator can abort this transaction in all its partitions.")
 {
     public string Id => id;
 }

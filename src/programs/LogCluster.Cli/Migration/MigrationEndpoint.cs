@@ -73,7 +73,7 @@ internal sealed class MigrationEndpoint : IDisposable
 
     public string User => _amqp.UserName;
 
-    private string ApiAdvice => $"Turn the management API on, or name its address with {_apiOption} http://HOST:PORT.";
+    private string ApiAdvice => $"Enable the management API, or specify its address with {_apiOption} http://HOST:PORT.";
 
     public async Task<IConnection> ConnectAsync(string virtualHost, CancellationToken cancellation)
     {
@@ -113,7 +113,7 @@ internal sealed class MigrationEndpoint : IDisposable
             e,
             e.InnerException is AuthenticationFailureException or OperationInterruptedException
                 ? _loginAdvice
-                : "Check that this is the port for AMQP, and that no firewall blocks it."
+                : "Check that this is the AMQP port, and that no firewall blocks it."
         );
 
     public async Task<JsonNode> GetAsync(string path, CancellationToken cancellation) =>
@@ -136,7 +136,8 @@ internal sealed class MigrationEndpoint : IDisposable
             var reason = text is ['{', ..] ? $"{JsonNode.Parse(text)!["reason"]}" : response.ReasonPhrase;
             var advice = response.StatusCode switch
             {
-                HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden => $"\n{_loginAdvice} On RabbitMQ it needs the tag administrator.",
+                HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden =>
+                    $"\n{_loginAdvice} On RabbitMQ the user requires the administrator tag.",
                 HttpStatusCode.NotFound => $"\n{ApiAdvice}",
                 _ => "",
             };
@@ -155,7 +156,7 @@ internal sealed class MigrationEndpoint : IDisposable
         while (cause is not AuthenticationException && cause.InnerException is { } inner)
             cause = inner;
         if (cause is AuthenticationException)
-            advice = "Check that this port has TLS. Use a host name of its certificate, and set SSL_CERT_FILE to the file of its CA.";
+            advice = "Check that this port uses TLS. Use a host name from its certificate, and set SSL_CERT_FILE to its CA certificate.";
         return new($"{attempt}: {failure.GetBaseException().Message}\n{advice}");
     }
 

@@ -74,7 +74,7 @@ internal sealed class MigrationPlan
     {
         const string Id = "global-parameters/internal_cluster_id";
         if (JsonNode.DeepEquals(await source.GetAsync(Id, cancellation), await target.GetAsync(Id, cancellation)))
-            throw new AdminException("Both addresses lead to the same cluster.");
+            throw new AdminException("The source and the target are the same cluster.");
         var export = await source.GetAsync("definitions", cancellation);
         var plan = new MigrationPlan(export, hosts);
         if (hosts.Except(plan._sections["vhosts"].Select(HostOf), StringComparer.Ordinal).FirstOrDefault() is { } unknown)
@@ -101,7 +101,7 @@ internal sealed class MigrationPlan
             await plan.CompareUsersAsync(export, target, hasAllHosts: hosts is [], cancellation);
         plan.Count(Items(await source.GetAsync("queues?columns=vhost,name,messages,consumers", cancellation)));
         foreach (var exchange in plan._sections["exchanges"].Where(exchange => $"{exchange["type"]}" == "x-delayed-message"))
-            plan.Note(exchange, "exchanges", "its pending messages can move only when they are due");
+            plan.Note(exchange, "exchanges", "its pending messages can be migrated only when they are due");
         return plan;
     }
 
@@ -130,8 +130,8 @@ internal sealed class MigrationPlan
         };
         if (Items(await target.CallAsync(HttpMethod.Post, "definitions-check", check, isOptional: true, cancellation)) is [var refusal, ..])
             throw new AdminException(
-                $"The target would refuse the messages: {refusal["reason"]}.\n"
-                    + "Give the user all rights in that vhost. If the target lacks it, first run this with --definitions-only."
+                $"The target would refuse the messages: {refusal["reason"]}.\nGrant the user all permissions in that vhost. If the "
+                    + "target lacks the vhost, first run this with --definitions-only."
             );
 
         var hosts = queues.Select(queue => queue.Host).Distinct(StringComparer.Ordinal).ToList();
@@ -179,7 +179,7 @@ internal sealed class MigrationPlan
                 .Distinct(StringComparer.Ordinal)
                 .Where(name => name.Length > 0 && !name.Contains(" 0-9", StringComparison.Ordinal))
         )
-            Remarks.Add(new($"{protocol} (connections)", "only clients of AMQP 0-9-1 can move", IsObstacle: true));
+            Remarks.Add(new($"{protocol} (connections)", "only AMQP 0-9-1 clients can be migrated", IsObstacle: true));
     }
 
     /// <summary>A queue keeps the rules that it is declared with, so the target must have those of the source first.</summary>
@@ -194,7 +194,7 @@ internal sealed class MigrationPlan
             Remarks.Add(
                 new(
                     "quorum queues",
-                    "those of RabbitMQ 4.3 have other rules, so first set amqp.quorum.queue.behavior=4.3 on the target",
+                    "they behave differently in RabbitMQ 4.3, so first set amqp.quorum.queue.behavior=4.3 on the target",
                     IsObstacle: true
                 )
             );
@@ -224,9 +224,9 @@ internal sealed class MigrationPlan
 
         string? ReasonToLeave(JsonNode user) =>
             management != "on" ? $"on the target {management}"
-            : NameOf(user) == ownUser ? "the move itself logs in with this name"
-            : NameOf(user) == "guest" ? "the target may admit it from anywhere"
-            : user["password_hash"] is null ? "the source has no hash of the password"
+            : NameOf(user) == ownUser ? "the migration itself authenticates as this user"
+            : NameOf(user) == "guest" ? "the target may accept this user from any host"
+            : user["password_hash"] is null ? "the source has no password hash"
             : null;
     }
 
@@ -251,11 +251,15 @@ internal sealed class MigrationPlan
 
         var hashes = _sections["users"].ToDictionary(NameOf, HashOf, StringComparer.Ordinal);
         foreach (var user in users.Where(user => hashes.GetValueOrDefault(NameOf(user), HashOf(user)) != HashOf(user)))
-            Note(user, "users", "the target has this user too, and the move replaces its password and tags with those of the source");
+            Note(user, "users", "the target has this user too, and the migration replaces its password and tags with those of the source");
 
         var names = Items(export["users"]).Select(NameOf).ToHashSet(StringComparer.Ordinal);
         foreach (var user in users.Where(user => hasAllHosts && HashOf(user).Length > 0 && !names.Contains(NameOf(user))))
-            Note(user, "users", "only the target has this user, and it stays. If you have deleted it at the source, delete it there too");
+            Note(
+                user,
+                "users",
+                "only the target has this user, and it is not deleted. If you have deleted it at the source, delete it there too"
+            );
 
         var hosts = _sections["vhosts"].Select(HostOf).ToHashSet(StringComparer.Ordinal);
         var replaced = _sections["permissions"].Select(permission => KeyOf(permission, "user")).ToHashSet();
@@ -266,7 +270,7 @@ internal sealed class MigrationPlan
                 Note(
                     kept,
                     "permissions",
-                    "only the target has these, and they stay. If you have revoked them at the source, do so there too"
+                    "only the target has these, and they are not revoked. If you have revoked them at the source, do so there too"
                 );
         }
 

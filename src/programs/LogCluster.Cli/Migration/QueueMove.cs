@@ -109,7 +109,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         var refused = await TryForwardAsync(batch);
         if (refused.Count > 0)
             await Console.Error.WriteLineAsync(
-                SafeText.Escape($"Waiting for the target, whose queue {queue.Name} refuses messages. It may be full.")
+                SafeText.Escape($"Waiting for the target, whose queue {queue.Name} rejects messages. It may be full.")
             );
         foreach (var message in refused)
         {

@@ -102,7 +102,7 @@ internal static partial class EnvironmentSettings
             .Replace("..", "_", StringComparison.Ordinal);
 
     /// <summary>
-    /// Lets <c>LOGCLUSTER_LOG_LEVEL</c> set <c>logcluster.log.level</c>. The full name, <c>LOGCLUSTER_LOGCLUSTER_LOG_LEVEL</c>, overrides it.
+    /// Lets <c>LOGCLUSTER_LOG_LEVEL</c> set <c>logcluster.log.level</c>. The full name, <c>LOGCLUSTER_LOGCLUSTER_LOG_LEVEL</c>, wins.
     /// </summary>
     private static ConfigValue WithOwnPrefix(ConfigValue value) =>
         ConfigTable.Find(ConfigScope.Broker, $"logcluster.{value.Key}") is { } own ? value with { Key = own.Name } : value;

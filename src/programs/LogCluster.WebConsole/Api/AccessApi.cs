@@ -9,10 +9,10 @@ internal static class AccessApi
 {
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/users", UsersAsync).WithSummary("The users of SCRAM.");
+        api.MapGet("/users", UsersAsync).WithSummary("Lists SCRAM users.");
         api.MapPost("/users", SetPasswordAsync).WithSummary("Creates a user. With isNew=false it changes the password of one.");
         api.MapGet("/users/deletion", PlanUserDeletionAsync).WithSummary("Previews the deletion of a user.");
-        api.MapDelete("/users", DeleteUserAsync).WithSummary("Deletes a user. Its ACLs stay.");
+        api.MapDelete("/users", DeleteUserAsync).WithSummary("Deletes a user, but not the user's ACLs.");
         api.MapGet("/acls", AclsAsync).WithSummary("All ACLs.");
         api.MapPost("/acls", AddAclAsync).WithSummary("Adds an ACL.");
         api.MapPost("/acls/deletions", DeleteAclAsync).WithSummary("Deletes exactly this ACL.");

@@ -8,7 +8,7 @@ namespace LogCluster.WebConsole.Api;
 internal static class BackupApi
 {
     public static void Map(RouteGroupBuilder api) =>
-        api.MapGet("/backup", DescribeAsync).WithSummary("The age of the backup, and the deleted topics that it has.");
+        api.MapGet("/backup", DescribeAsync).WithSummary("The backup age, and the deleted topics that can be restored.");
 
     private static Task<View<BackupView>> DescribeAsync(Session session) =>
         session.ViewAsync("backup", async admin => await admin.Backups.TryDescribeAsync() is { } status

@@ -15,7 +15,7 @@ internal static class ClusterApi
     {
         api.MapGet("/health", HealthAsync).WithSummary("The checks of logctl health.");
         api.MapGet("/nodes", NodesAsync).WithSummary("Brokers with their disks, and the quorum.");
-        api.MapGet("/traffic", TrafficAsync).WithSummary("Rates and latency of up to 180 minutes. Empty on Apache Kafka.");
+        api.MapGet("/traffic", TrafficAsync).WithSummary("Throughput and latency of up to 180 minutes. Empty on Apache Kafka.");
     }
 
     private static Task<View<CheckRow[]>> HealthAsync(Session session) =>

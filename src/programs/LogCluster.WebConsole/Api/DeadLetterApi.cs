@@ -18,10 +18,10 @@ internal static class DeadLetterApi
     public static void Map(RouteGroupBuilder api)
     {
         api.MapGet("/dead-letters", TopicsAsync).WithSummary("The dead-letter topics.");
-        api.MapGet("/waiting-dead-letters", WaitingAsync).WithSummary("The topics in which dead letters wait, or may wait.");
+        api.MapGet("/waiting-dead-letters", WaitingAsync).WithSummary("Lists dead-letter topics.");
         api.MapGet("/dead-letters/{topic}", CountAsync).WithSummary("Counts by origin, group and reason: the 500 largest.");
         api.MapGet("/dead-letters/{topic}/redrive", PlanRedriveAsync).WithSummary("Previews a redrive of a selection, or of one offset.");
-        api.MapPost("/dead-letters/{topic}/redrive", RedriveAsync).WithSummary("Sends the same selection back, each once.");
+        api.MapPost("/dead-letters/{topic}/redrive", RedriveAsync).WithSummary("Redrives each selected dead letter once.");
     }
 
     private static Task<View<string[]>> TopicsAsync(Session session) =>
@@ -122,7 +122,7 @@ internal static class DeadLetterApi
         {
             (_, null) => new(topic, filter, partition),
             (not null, long at and >= 0) => new(topic, filter, partition, new OffsetPosition.At(at), new OffsetPosition.At(at + 1)),
-            _ => throw Input.BadRequest("One dead letter needs a partition, and an offset from 0 on."),
+            _ => throw Input.BadRequest("A single dead letter requires a partition and a non-negative offset."),
         };
 }
 

@@ -13,7 +13,7 @@ internal static class ExchangeApi
 
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/exchanges", ListAsync).WithSummary("All exchanges with their bindings, also those of AMQP.");
+        api.MapGet("/exchanges", ListAsync).WithSummary("All exchanges with their bindings, including AMQP exchanges.");
         api.MapGet("/exchanges/{name}", DescribeAsync).WithSummary("An exchange with its next 100 messages, or those of one id.");
         api.MapGet("/exchanges/{name}/cancellation", PlanCancelAsync).WithSummary("Previews the cancellation of an id.");
         api.MapDelete("/exchanges/{name}/pending", CancelAsync).WithSummary("Cancels the pending messages with an id.");

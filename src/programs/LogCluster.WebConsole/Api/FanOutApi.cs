@@ -12,10 +12,10 @@ internal static class FanOutApi
     {
         api.MapGet("/group/fan-out", PlanAsync).WithSummary("Previews a fan-out of the group's backlog in a topic.");
         api.MapPost("/group/fan-out", BeginAsync)
-            .WithSummary("Holds the group, and copies its backlog to a topic with so many partitions.");
+            .WithSummary("Pauses the group, and copies its backlog to a topic with the given partition count.");
         api.MapGet("/group/fan-out/completion", MeasureAsync).WithSummary("The progress of a fan-out. It is ready when all is drained.");
-        api.MapPost("/group/fan-out/completion", HandBackAsync).WithSummary("Moves the group past the drained backlog, and releases it.");
-        api.MapDelete("/group/fan-out", CancelAsync).WithSummary("Ends a fan-out, and releases the group where it was.");
+        api.MapPost("/group/fan-out/completion", HandBackAsync).WithSummary("Moves the group past the drained backlog, and resumes it.");
+        api.MapDelete("/group/fan-out", CancelAsync).WithSummary("Cancels a fan-out, and resumes the group at its previous offsets.");
     }
 
     private static Task<Preview> PlanAsync(Session session, string name, string topic) =>
@@ -27,7 +27,7 @@ internal static class FanOutApi
             {
                 Changes =
                 [
-                    new($"Group {name}", null, "held"),
+                    new($"Group {name}", null, "paused"),
                     new($"Topic {fanOut.Target}", null, $"up to {Plural.Of(backlog.Count, "record")}"),
                 ],
             };
@@ -37,7 +37,7 @@ internal static class FanOutApi
         session.ChangeAsync(async admin =>
         {
             if (partitions < 1)
-                throw Input.BadRequest("A fan-out needs at least one partition.");
+                throw Input.BadRequest("A fan-out requires at least one partition.");
             var fanOut = new BacklogFanOut(admin, name, topic);
             // Plan first, so that a refused fan-out does not leave the group held.
             await fanOut.PlanAsync();
@@ -50,7 +50,7 @@ internal static class FanOutApi
         {
             var fanOut = new BacklogFanOut(admin, name, topic);
             if (await fanOut.FindAsync() is not { } exchange)
-                return new Preview(["No such fan-out is under way."], IsReady: false, []);
+                return new Preview(["No such fan-out is in progress."], IsReady: false, []);
             var progress = await fanOut.MeasureAsync(exchange);
             var moves = exchange.Source!.Ranges.Select((range, partition) => new Move(topic, partition, range.From, range.To));
             return new Preview([.. WarningsOf(fanOut, progress)], progress.IsDone, [.. moves]) { Progress = progress };
@@ -61,13 +61,13 @@ internal static class FanOutApi
         if (progress.Lost > 0)
             yield return $"Retention has deleted {Plural.Of(progress.Lost, "record")} of the backlog before the copy.";
         if (progress.WaitReason is { } reason)
-            yield return $"The copy waits: {reason}.";
+            yield return $"Copying is blocked: {reason}.";
         yield return progress.IsDone ? $"Afterwards stop the consumers of {fanOut.Target}, and delete that topic." : InstructionOf(fanOut);
     }
 
     private static string InstructionOf(BacklogFanOut fanOut) =>
-        $"While the group is held, run consumers with {fanOut.Target} as their topic and as their group.id. "
-        + "Finish the fan-out when they have committed everything.";
+        $"While the group is paused, run consumers with {fanOut.Target} as their topic and as their group.id. Finish the fan-out "
+        + "when they have committed everything.";
 
     private static Task<Outcome> HandBackAsync(Session session, string name, string topic) =>
         EndAsync(session, name, topic, (fanOut, exchange) => fanOut.HandBackAsync(exchange));
@@ -79,7 +79,7 @@ internal static class FanOutApi
         session.ChangeAsync(async admin =>
         {
             var fanOut = new BacklogFanOut(admin, name, topic);
-            await end(fanOut, await fanOut.FindAsync() ?? throw new AdminException($"No fan-out of {name} in {topic} is under way."));
+            await end(fanOut, await fanOut.FindAsync() ?? throw new AdminException($"No fan-out of {name} in {topic} is in progress."));
             return $"{name} reads {topic} again. Stop the other consumers, and delete {fanOut.Target}.";
         });
 }

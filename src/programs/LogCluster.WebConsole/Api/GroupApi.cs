@@ -17,18 +17,18 @@ internal static class GroupApi
 
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/groups", ListAsync).WithSummary("All groups with their verdicts, worst first.");
+        api.MapGet("/groups", ListAsync).WithSummary("All groups with their status, worst first.");
         api.MapGet("/group", DescribeAsync).WithSummary("Members, partitions and recent lag of a group.");
         api.MapGet("/group/history", HistoryAsync).WithSummary("Resets, deletions and the last commits, oldest first.");
         api.MapGet("/group/reset", PlanResetAsync).WithSummary("Previews a reset.");
-        api.MapPost("/group/reset", ResetAsync).WithSummary("Commits the offsets of a preview. The group must be stopped or held.");
+        api.MapPost("/group/reset", ResetAsync).WithSummary("Commits the offsets of a preview. The group must be stopped or paused.");
         api.MapGet("/group/skip", PlanSkipAsync).WithSummary("Previews a skip of the next record in a partition, or of any in a queue.");
         api.MapPost("/group/skip", SkipAsync).WithSummary("Skips the next record, which must have this offset. A running group pauses.");
         api.MapGet("/group/undo", PlanUndoAsync).WithSummary("Previews an undo of the last reset or deletion.");
-        api.MapPost("/group/undo", UndoAsync).WithSummary("Takes back the last change, which must have this time.");
-        api.MapGet("/group/hold", PlanHoldAsync).WithSummary("Previews a hold, or a release if isHeld is false.");
-        api.MapPost("/group/hold", HoldAsync).WithSummary("Takes all partitions from the members.");
-        api.MapDelete("/group/hold", ReleaseAsync).WithSummary("Gives the members their partitions back.");
+        api.MapPost("/group/undo", UndoAsync).WithSummary("Undoes the last change, which must have this timestamp.");
+        api.MapGet("/group/hold", PlanHoldAsync).WithSummary("Previews a pause, or a resume if isHeld is false.");
+        api.MapPost("/group/hold", HoldAsync).WithSummary("Pauses a group by revoking its members' partitions.");
+        api.MapDelete("/group/hold", ReleaseAsync).WithSummary("Resumes a paused group.");
     }
 
     private static Task<View<GroupRow[]>> ListAsync(Session session) =>
@@ -152,7 +152,7 @@ internal static class GroupApi
             var staysHeld = await admin.Notes.FetchAsync(name) is { IsHeld: true };
             var queue = await FindQueueAsync(admin, name);
             return $"Skipped offset {offset} of {queue ?? $"{topic}-{partition}"}."
-                + (staysHeld ? $" {queue ?? name} stays held until you release it." : "");
+                + (staysHeld ? $" {queue ?? name} stays paused until you resume it." : "");
         });
 
     private static Task<Preview> PlanUndoAsync(Session session, string name, CancellationToken aborted) =>
@@ -183,9 +183,9 @@ internal static class GroupApi
             var hold = new GroupHold(admin, name);
             var hasChanged = await hold.ApplyAsync(await hold.PlanAsync(isHeld));
             var title = await FindQueueAsync(admin, name) ?? name;
-            return isHeld ? $"Holding {title}."
-                : hasChanged ? $"Released {title}."
-                : $"{title} was not held.";
+            return isHeld ? $"Paused {title}."
+                : hasChanged ? $"Resumed {title}."
+                : $"{title} was not paused.";
         });
 
     /// <summary>The name of the AMQP queue that a group belongs to; null for other groups.</summary>

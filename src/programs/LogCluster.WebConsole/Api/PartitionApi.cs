@@ -9,10 +9,11 @@ internal static class PartitionApi
 {
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/topics/{topic}/move", PlanMoveAsync).WithSummary("Previews a move to brokers such as 2,3,1.");
-        api.MapPost("/topics/{topic}/move", MoveAsync).WithSummary("Begins that move.");
-        api.MapGet("/topics/{topic}/move/cancellation", PlanCancelAsync).WithSummary("Previews the cancellation of the topic's moves.");
-        api.MapDelete("/topics/{topic}/move", CancelAsync).WithSummary("Cancels the topic's moves, and keeps the old replicas.");
+        api.MapGet("/topics/{topic}/move", PlanMoveAsync).WithSummary("Previews a reassignment to brokers such as 2,3,1.");
+        api.MapPost("/topics/{topic}/move", MoveAsync).WithSummary("Starts a reassignment.");
+        api.MapGet("/topics/{topic}/move/cancellation", PlanCancelAsync)
+            .WithSummary("Previews the cancellation of the topic's reassignments.");
+        api.MapDelete("/topics/{topic}/move", CancelAsync).WithSummary("Cancels the topic's reassignments, and keeps the old replicas.");
         api.MapGet("/unclean-election", PlanElectionAsync).WithSummary("Previews an unclean election where there is no leader.");
         api.MapPost("/unclean-election", ElectAsync).WithSummary("Elects leaders for these subjects of the preview. It may lose records.");
     }
@@ -34,7 +35,7 @@ internal static class PartitionApi
             var move = new PartitionMove(admin, await admin.SelectAsync(topic, partition));
             var plan = await move.PlanAsync(IdsOf(brokers));
             await move.ApplyAsync(plan);
-            return $"Began to move {Plural.Of(plan.Moves.Count, "partition")} of {topic}.";
+            return $"Started reassigning {Plural.Of(plan.Moves.Count, "partition")} of {topic}.";
         });
 
     private static Task<Preview> PlanCancelAsync(Session session, string topic) =>
@@ -53,7 +54,7 @@ internal static class PartitionApi
         {
             var move = new PartitionMove(admin, await admin.SelectAsync(topic, null));
             await move.CancelAsync(await move.PlanCancelAsync());
-            return $"Cancelled the moves of {topic}.";
+            return $"Cancelled the reassignments of {topic}.";
         });
 
     private static Task<Preview> PlanElectionAsync(Session session) =>
@@ -83,7 +84,7 @@ internal static class PartitionApi
         Array.ConvertAll(brokers.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries), word =>
             int.TryParse(word, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
                 ? id
-                : throw Input.BadRequest($"'{word}' is not the id of a broker. Use ids such as 2, 3, 1.")
+                : throw Input.BadRequest($"'{word}' is not a broker id. Use ids such as 2, 3, 1.")
         );
 }
 

@@ -39,7 +39,7 @@ public sealed record MovePlan(Move[] Moves)
         foreach (var move in Moves)
         {
             if (move is not { To: >= 0 and var offset })
-                throw Input.BadRequest("Each move needs an offset, from 0 on.");
+                throw Input.BadRequest("Each move requires a non-negative offset.");
             targets[new(move.Topic, move.Partition)] = offset;
         }
 

@@ -17,21 +17,22 @@ internal static class QueueApi
 
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/queues", ListAsync).WithSummary("All queues of AMQP and all share groups, with their verdicts.");
-        api.MapPost("/queues", CreateAsync).WithSummary("Creates a queue of AMQP, or a share group.");
-        api.MapGet("/queue-names", NamesAsync).WithSummary("The topic and the group of each durable queue of AMQP.");
+        api.MapGet("/queues", ListAsync).WithSummary("All AMQP queues and all share groups, with their status.");
+        api.MapPost("/queues", CreateAsync).WithSummary("Creates an AMQP queue, or a share group.");
+        api.MapGet("/queue-names", NamesAsync).WithSummary("The topic and the group of each durable AMQP queue.");
         api.MapGet("/queue", DescribeAsync).WithSummary("A queue with its consumers and bindings.");
-        api.MapGet("/queue/messages", PeekAsync).WithSummary("The first 50 open messages. It takes none away.");
+        api.MapGet("/queue/messages", PeekAsync)
+            .WithSummary("Returns the first 50 ready or unacknowledged messages without consuming them.");
         api.MapPost("/queue/messages", PublishAsync).WithSummary("Publishes one message.");
         api.MapGet("/queue/emptying", PlanEmptyingAsync).WithSummary("Previews a purge, or a move if it has a target.");
         api.MapPost("/queue/emptying", EmptyAsync).WithSummary("Purges or moves all messages that the queue has now.");
         api.MapGet("/queue/redrive", PlanRedriveAsync).WithSummary("Previews a redrive of the dead letters in a queue.");
-        api.MapPost("/queue/redrive", RedriveAsync).WithSummary("Sends them back, each once.");
+        api.MapPost("/queue/redrive", RedriveAsync).WithSummary("Redrives each dead letter in a queue once.");
         api.MapGet("/queue/deletion", PlanDeletionAsync).WithSummary("Previews the deletion of a queue.");
-        api.MapDelete("/queue", DeleteAsync).WithSummary("Deletes a queue of AMQP with its messages, or a share group.");
+        api.MapDelete("/queue", DeleteAsync).WithSummary("Deletes an AMQP queue with its messages, or a share group.");
         api.MapGet("/connections", ConnectionsAsync).WithSummary("The AMQP connections of all nodes.");
         api.MapGet("/connections/closing", PlanClosingAsync).WithSummary("Previews the closing of a connection.");
-        api.MapDelete("/connections", CloseAsync).WithSummary("Closes a connection of AMQP.");
+        api.MapDelete("/connections", CloseAsync).WithSummary("Closes an AMQP connection.");
     }
 
     private static Task<QueueInfo> RequireAsync(AdminClient admin, string name, string vhost) =>

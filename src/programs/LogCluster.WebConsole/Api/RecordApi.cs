@@ -26,7 +26,7 @@ internal static class RecordApi
     {
         api.MapPost("/topics/{topic}/search", SearchAsync)
             .WithMetadata(Exemption.ChangesNothing)
-            .WithSummary("Reads for about a second. Pass the cursor back to go on.");
+            .WithSummary("Reads for about a second. Pass the cursor back to continue.");
         api.MapGet("/topics/{topic}/records/{partition}/{offset}", ReadAsync).WithSummary("One record, up to a megabyte of it.");
         api.MapGet("/topics/{topic}/records/{partition}/{offset}/trace", TraceAsync).WithSummary("The steps of logctl trace.");
         api.MapPost("/topics/{topic}/records/{partition}/{offset}/copies", CopyAsync)
@@ -194,7 +194,7 @@ internal static class RecordApi
         }
         catch (SchemaException e)
         {
-            throw Input.BadRequest($"The {(isKey ? "key" : "value")} does not fit its schema. {e.Message}");
+            throw Input.BadRequest($"The {(isKey ? "key" : "value")} does not match its schema. {e.Message}");
         }
     }
 

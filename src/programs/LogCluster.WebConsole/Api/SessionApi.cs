@@ -13,7 +13,8 @@ internal sealed class SessionApi(SessionTable sessions, ConsoleSettings settings
 {
     private static readonly SecretCookie Attempt = new("logcluster-login", TimeSpan.FromMinutes(10));
 
-    private OpenIdClient Provider => sessions.Access.OpenId ?? throw Input.BadRequest("This console has no provider of OpenID Connect.");
+    private OpenIdClient Provider =>
+        sessions.Access.OpenId ?? throw Input.BadRequest("SSO (OpenID Connect) is not configured for this console.");
 
     public void Map(RouteGroupBuilder api)
     {
@@ -49,7 +50,8 @@ internal sealed class SessionApi(SessionTable sessions, ConsoleSettings settings
         var context = request.HttpContext;
         try
         {
-            var secret = Attempt.Read(context) ?? throw new LoginException("This login is too old, or began elsewhere. Log in again.");
+            var secret = Attempt.Read(context)
+                ?? throw new LoginException("This login has expired, or was started elsewhere. Log in again.");
             Attempt.Delete(context);
             await sessions.LogInAsync(context, await Provider.CompleteAsync(new(secret, ReturnAddressOf(request)), body.Code, body.State));
         }

@@ -10,7 +10,7 @@ internal static class SettingsApi
 {
     public static void Map(RouteGroupBuilder api)
     {
-        api.MapGet("/topics/{topic}/config", ReadAsync).WithSummary("The settings of a topic, with their meanings.");
+        api.MapGet("/topics/{topic}/config", ReadAsync).WithSummary("The settings of a topic, with their descriptions.");
         api.MapGet("/topics/{topic}/config/change", (Session session, string topic, string key, string? value) =>
                 PlanAsync(session, ResourceName.Topic(topic), new(key, value))
             )
@@ -75,7 +75,7 @@ internal static class SettingsApi
             var takeover = TakeoverOf(admin, name, isExchange);
             var plan = await takeover.PlanAsync();
             await takeover.ApplyAsync(plan);
-            return $"{name} now uses {Excerpt.OfNames(plan.Topics)} with your rights.";
+            return $"{name} now uses {Excerpt.OfNames(plan.Topics)} with your permissions.";
         });
 
     private static WorkTakeover TakeoverOf(AdminClient admin, string name, bool isExchange) =>

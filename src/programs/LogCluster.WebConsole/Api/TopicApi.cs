@@ -14,12 +14,12 @@ internal static class TopicApi
     {
         api.MapPost("/topics", CreateAsync).WithSummary("Creates a topic.");
         api.MapGet("/topics/{topic}", DescribeAsync).WithSummary("The partitions of a topic.");
-        api.MapGet("/topics/{topic}/traffic", TrafficAsync).WithSummary("Records a second in the last minutes, by their timestamps.");
+        api.MapGet("/topics/{topic}/traffic", TrafficAsync).WithSummary("Records per second in the last minutes, by their timestamps.");
         api.MapGet("/topics/{topic}/trim", PlanTrimAsync).WithSummary("Previews a trim: the log start offsets that would move.");
         api.MapPost("/topics/{topic}/trim", TrimAsync)
-            .WithSummary("Deletes the records that a preview has shown. Needs the id of the topic.");
+            .WithSummary("Deletes the records that a preview has shown. Requires the id of the topic.");
         api.MapGet("/topics/{topic}/deletion", PlanDeletionAsync).WithSummary("Previews the deletion of a topic.");
-        api.MapDelete("/topics/{topic}", DeleteAsync).WithSummary("Deletes a topic with its records. Needs its id.");
+        api.MapDelete("/topics/{topic}", DeleteAsync).WithSummary("Deletes a topic with its records. Requires its id.");
     }
 
     private static Task<Outcome> CreateAsync(Session session, NewTopic body) =>

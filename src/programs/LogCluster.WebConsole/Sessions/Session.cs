@@ -48,7 +48,10 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
     {
         var hasTurn = await _calls.WaitAsync(access.Timeout);
         if (!hasTurn)
-            throw new RefusedException(StatusCodes.Status429TooManyRequests, "Your other calls are still running. Try again in a moment.");
+            throw new RefusedException(
+                StatusCodes.Status429TooManyRequests,
+                "Your other requests are still running. Try again in a moment."
+            );
         var (client, isReusable) = (Rent(), false);
         try
         {

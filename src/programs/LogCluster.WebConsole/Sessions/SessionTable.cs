@@ -55,7 +55,7 @@ internal sealed class SessionTable : IDisposable
     public async Task LogInAsync(HttpContext context, string user, string password)
     {
         if (Access.Kind is LoginKind.None or LoginKind.OpenId)
-            throw new RefusedException(StatusCodes.Status400BadRequest, "This console takes no passwords.");
+            throw new RefusedException(StatusCodes.Status400BadRequest, "This console does not accept passwords.");
         var isToken = Access.Kind == LoginKind.Token;
         var outcome = await HttpCaller.LogInAsync(context, isToken ? "" : user, password);
         if (outcome == LoginOutcome.Withheld)

@@ -12,7 +12,7 @@ namespace LogCluster.Cli.Commands.Backups;
 internal static class BackupCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("backup", "Keeps a continuous copy of the cluster in a bucket or a directory.", "logctl backup status")
+        new("backup", "Back up the cluster continuously to an S3 bucket or a directory.", "logctl backup status")
         {
             Start(common),
             Status(common),
@@ -27,17 +27,20 @@ internal static class BackupCommand
         var options = new BackupOptions();
         var address = new Argument<string?>("address")
         {
-            Description = $"{AddressHelp}. Default: the one in use.",
+            Description = $"{AddressHelp}. Default: the current repository.",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        var lag = Parameter.WithValue<string?>("--lag", "DURATION", "The backup is at most so far behind. At first 5m.");
-        var keep = Parameter.WithValue<string?>("--keep", "DURATION", "How long you can go back. At first 7d.");
+        var lag = Parameter.WithValue<string?>("--lag", "DURATION", "Maximum backup lag, or recovery point objective (RPO). Initially 5m.");
+        var keep = Parameter.WithValue<string?>("--keep", "DURATION", "How long to retain restore points. Initially 7d.");
         var include = Parameter.Repeatable("--include", "PATTERN", "Back up only matching topics (* and ?); repeatable. '' resets it.");
         var exclude = Parameter.Repeatable("--exclude", "PATTERN", "Omit matching topics (* and ?); repeatable. '' resets it.");
-        var deleteOlder = new Option<bool>("--delete-older") { Description = "Allows a shorter --keep that deletes points at once." };
+        var deleteOlder = new Option<bool>("--delete-older")
+        {
+            Description = "Allow a shorter --keep that deletes restore points immediately.",
+        };
         return new LogctlCommand(
             "start",
-            "Turns the backup on, or changes its settings.",
+            "Enable continuous backup, or change its settings.",
             "logctl backup start s3://backups/shop --key-file backup.key",
             "logctl backup start /mnt/backups --lag 1m --keep 30d"
         )
@@ -64,7 +67,7 @@ internal static class BackupCommand
             };
             if (request.RetentionMs > 0 && !context.Get(deleteOlder))
                 await RefuseLossAsync(context, request.RetentionMs);
-            if (context.OnlyPreviews(request.Address.Length > 0 ? $"back up to {request.Address}" : "change the settings of the backup"))
+            if (context.OnlyPreviews(request.Address.Length > 0 ? $"back up to {request.Address}" : "change the backup settings"))
                 return;
             var status = (await context.Admin.Backups.CallAsync(BackupAction.Start, request)).Status!;
             Say(context, SettingsOf(status));
@@ -79,15 +82,15 @@ internal static class BackupCommand
         // A backup that is off does not know its oldest point.
         if (status.BackupId.Length > 0 && retentionMs < status.RetentionMs && status.OldestMs < status.WallClockMs - retentionMs)
             throw new LogctlException(
-                $"That would delete all points older than {Units.ExactDuration(retentionMs)}, and with them the last copies of "
-                    + "deleted topics. If you mean that, add --delete-older."
+                $"This would delete all restore points older than {Units.ExactDuration(retentionMs)}, including the last copies of "
+                    + "deleted topics. To confirm, add --delete-older."
             );
     }
 
     private static LogctlCommand Status(CommonOptions common) =>
         new LogctlCommand(
             "status",
-            "Shows the age of the backup for each topic, also deleted ones. The exit code is 1 if it is off, late or damaged.",
+            "Show the backup age of each topic, including deleted topics. Exits with 1 if the backup is disabled, late or corrupt.",
             "logctl backup status"
         ).WithAction(common, async context =>
         {
@@ -112,7 +115,7 @@ internal static class BackupCommand
                 Say(context, SettingsOf(status));
             Say(context, status.CompleteMs >= 0 ? ReachOf(status) : FindingText.Of(BackupChecks.SummaryOf(status)));
             if (status is { Address: "", BackupId.Length: > 0 })
-                Say(context, "The points from before its stop can still be restored, with --from ADDRESS.");
+                Say(context, "You can still restore its earlier restore points with --from ADDRESS.");
             foreach (var problem in BackupChecks.Of(status).Problems)
                 Say(context, FindingText.Of(problem).Replace(" See: logctl backup status", "", StringComparison.Ordinal));
             status.Notes.ForEach(note => Say(context, note));
@@ -121,34 +124,37 @@ internal static class BackupCommand
 
     private static LogctlCommand Now(CommonOptions common)
     {
-        var again = Parameter.Repeatable("--again", "TOPIC", "Copies this topic from its start, as after damage; repeatable.");
-        return new LogctlCommand("now", "Waits until the backup has everything up to this moment.", "logctl backup now")
+        var again = Parameter.Repeatable("--again", "TOPIC", "Upload this topic again in full, for example after corruption; repeatable.");
+        return new LogctlCommand("now", "Create a restore point now, and wait until it is complete.", "logctl backup now")
         {
             again,
         }.WithChange(common, async context =>
         {
             foreach (var topic in context.Get(again)!)
                 await context.Cluster.RequireTopicAsync(topic);
-            if (!context.OnlyPreviews("write a point of the backup"))
+            if (!context.OnlyPreviews("create a restore point"))
                 Say(context, ReachOf(await context.Admin.Backups.CopyNowAsync(context.Get(again)!, context.Cancellation)));
         });
     }
 
     private static LogctlCommand Stop(CommonOptions common) =>
-        new LogctlCommand("stop", "Turns the backup off. Its objects stay.", "logctl backup stop").WithChange(common, async context =>
-        {
-            if (context.OnlyPreviews("turn the backup off"))
-                return;
-            var address = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Address;
-            if (address.Length > 0)
-                await context.Admin.Backups.CallAsync(BackupAction.Stop);
-            Say(
-                context,
-                address.Length > 0
-                    ? $"The backup is off. Its objects stay in {address} until you delete them."
-                    : "The backup is off already."
-            );
-        });
+        new LogctlCommand("stop", "Disable continuous backup. The repository is not deleted.", "logctl backup stop").WithChange(
+            common,
+            async context =>
+            {
+                if (context.OnlyPreviews("disable the backup"))
+                    return;
+                var address = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Address;
+                if (address.Length > 0)
+                    await context.Admin.Backups.CallAsync(BackupAction.Stop);
+                Say(
+                    context,
+                    address.Length > 0
+                        ? $"The backup is off. Its objects remain in {address} until you delete them."
+                        : "The backup is already off."
+                );
+            }
+        );
 
     private static long DurationMsOf(CommandContext context, Option<string?> option) =>
         context.Get(option) is not { } text ? -1
@@ -156,12 +162,12 @@ internal static class BackupCommand
         : throw new WrongCommandLineException($"{option.Name} {text}: use a duration with a unit, such as 5m or 7d.");
 
     private static string SettingsOf(BackupResponse.BackupStatus status) =>
-        $"The backup goes to {status.Address}. It stays within {Units.ExactDuration(status.LagMs)}, "
-        + $"and is kept for {Units.ExactDuration(status.RetentionMs)}.";
+        $"Backing up to {status.Address}, with a maximum lag of {Units.ExactDuration(status.LagMs)} and a retention of "
+        + $"{Units.ExactDuration(status.RetentionMs)}.";
 
     private static string ReachOf(BackupResponse.BackupStatus status) =>
-        $"Backup {status.BackupId} is complete up to {TimeText.ToIso(status.CompleteMs)}, "
-        + $"and goes back to {TimeText.ToIso(status.OldestMs)}.";
+        $"Backup {status.BackupId} is complete up to {TimeText.ToIso(status.CompleteMs)}. Its oldest restore point is from "
+        + $"{TimeText.ToIso(status.OldestMs)}.";
 
     private static Shown StateOf(BackupResponse.TopicStatus topic, BackupResponse.BackupStatus status) =>
         topic.IsDeleted ? new("deleted")

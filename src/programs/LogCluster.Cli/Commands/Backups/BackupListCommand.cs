@@ -18,7 +18,7 @@ internal static class BackupListCommand
         };
         return new LogctlCommand(
             "list",
-            "Lists the restore points, with the deletions and truncations that followed them.",
+            "List the restore points, with the deletions and truncations that followed them.",
             "logctl backup list",
             "logctl backup list s3://backups/shop"
         )

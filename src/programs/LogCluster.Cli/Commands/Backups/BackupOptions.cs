@@ -8,7 +8,7 @@ namespace LogCluster.Cli.Commands.Backups;
 /// <summary>The options that the commands for backups and restores share, read in the form that a request has.</summary>
 internal sealed class BackupOptions
 {
-    public const string AddressHelp = "s3://BUCKET/PREFIX, perhaps with ?endpoint=URL; or a directory that all brokers share";
+    public const string AddressHelp = "s3://BUCKET/PREFIX, optionally with ?endpoint=URL; or a directory that all brokers share";
 
     private const int RateMin = 1_024;
 
@@ -19,21 +19,24 @@ internal sealed class BackupOptions
         new("--allow-unauthenticated") { Description = "Accept a restore point that the key has not signed, such as one from 0.10.0." };
 
     public Option<string?> Throttle { get; } =
-        Parameter.WithValue<string?>("--throttle", "SIZE", "The most bytes that the cluster copies each second (50MB), or none.");
+        Parameter.WithValue<string?>("--throttle", "SIZE", "Cluster-wide throughput limit in bytes/s (50MB), or none.");
 
     public Option<string?> At { get; } =
         Parameter.WithValue<string?>(
             "--at",
             "TIME",
-            "The last point at or before a time (2026-01-31T12:00:00Z) or a duration before now (2h). Default: the newest."
+            "Use the latest restore point at or before a time (2026-01-31T12:00:00Z) or a duration before now (2h). Default: the newest."
         );
 
-    public Option<string?> Backup { get; } = Parameter.WithValue<string?>("--backup", "ID", "One of several backups at the same address.");
+    public Option<string?> Backup { get; } =
+        Parameter.WithValue<string?>("--backup", "ID", "The backup id, if the repository contains several backups.");
 
     public string KeyOf(CommandContext context) =>
         context.Get(KeyFile) is not { } file ? ""
         : File.ReadAllText(file).Trim() is { Length: > 0 and <= 1_000 } key ? key
-        : throw new WrongCommandLineException($"--key-file {file}: the file must have one line of text, as from openssl rand -base64 32.");
+        : throw new WrongCommandLineException(
+            $"--key-file {file}: the file must contain one line of text, such as the output of openssl rand -base64 32."
+        );
 
     public long RateOf(CommandContext context) =>
         context.Get(Throttle) switch

@@ -17,10 +17,10 @@ internal static class BackupVerifyCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var options = new BackupOptions();
-        var typed = new Argument<string>("address") { Description = "The bucket or the directory, as this machine reaches it." };
+        var typed = new Argument<string>("address") { Description = "The repository: a bucket or directory that this machine can access." };
         return new LogctlCommand(
             "verify",
-            "Reads a whole point of a backup and checks it, without the cluster. The exit code is 1 for damage.",
+            "Verify all data in a restore point, without connecting to the cluster. Exits with 1 if it is corrupt.",
             "logctl backup verify s3://backups/shop --key-file backup.key",
             "logctl backup verify /mnt/backups --at 2d"
         )
@@ -38,7 +38,7 @@ internal static class BackupVerifyCommand
             var faults = new List<string>();
             var names = RestorePointName.AtOrBefore(await archive.ListPointsAsync(isLong: true), atMs);
             var stored = await archive.ReadFirstAsync(names, faults)
-                ?? throw new LogctlException($"Cannot verify: {faults.FirstOrDefault("the backup has no point that old")}.");
+                ?? throw new LogctlException($"Cannot verify: {faults.FirstOrDefault("the backup has no restore point that old")}.");
             var (point, unsigned) = (stored.Point, key.Length == 0 ? "no key was given" : archive.FindSignatureFault(stored, key));
             if (unsigned is not null && key.Length > 0 && !context.Get(options.AllowUnauthenticated))
                 throw new LogctlException($"Cannot verify: {unsigned}. Check --key-file, or add --allow-unauthenticated.");
@@ -49,11 +49,14 @@ internal static class BackupVerifyCommand
             PointHistory.HintsOf([], point.Losses).ForEach(hint => Say(context, hint));
             faults.ForEach(fault => Say(context, $"Problem: {fault}."));
             foreach (var gone in point.Deleted.Where(item => item.VirtualHost.Length == 0))
-                Say(context, $"The deleted topic {gone.Name} is not in this point. To check it, use --at {TimeText.ToIso(gone.TimeMs)}.");
+                Say(
+                    context,
+                    $"The deleted topic {gone.Name} is not in this restore point. To check it, use --at {TimeText.ToIso(gone.TimeMs)}."
+                );
             if (faults.Count > 0)
-                Say(context, "If the cluster still has a damaged topic, copy it again: logctl backup now --again TOPIC");
-            var subject = $"The point of {TimeText.ToIso(point.TimeMs)} in backup {archive.Id}";
-            Say(context, faults.Count == 0 ? $"{subject} is sound." : $"{subject} can restore the topics that are ok.");
+                Say(context, "If a damaged topic still exists in the cluster, upload it again: logctl backup now --again TOPIC");
+            var subject = $"Restore point {TimeText.ToIso(point.TimeMs)} of backup {archive.Id}";
+            Say(context, faults.Count == 0 ? $"{subject} is intact." : $"{subject} can restore only the topics marked ok.");
             return faults.Count == 0 ? ExitCode.Done : ExitCode.Failed;
         });
     }
@@ -103,8 +106,8 @@ internal static class BackupVerifyCommand
             if (topic.TimeMs != point.TimeMs)
                 faults.Add(
                     topic.TimeMs < 0
-                        ? $"the first copy of {topic.Name} is not complete"
-                        : $"{topic.Name} is complete only in the point of {TimeText.ToIso(topic.TimeMs)}"
+                        ? $"the initial backup of {topic.Name} is not complete"
+                        : $"{topic.Name} is complete only in restore point {TimeText.ToIso(topic.TimeMs)}"
                 );
             var result =
                 check.Damage.Count > 0 ? "damaged"
@@ -126,10 +129,10 @@ internal static class BackupVerifyCommand
         if (point.UserCount == 0)
             return;
         if (point.Credentials.IsEmpty)
-            Say(context, "The backup was made without a key, so it lacks the credentials of the users.");
+            Say(context, "The backup was created without a key, so it contains no user credentials.");
         else if (key.Length == 0)
-            Say(context, "To check that your key opens the credentials, add --key-file.");
+            Say(context, "To check that your key decrypts the credentials, add --key-file.");
         else if (SecretBox.Open(point.Credentials.Span, key) is null)
-            faults.Add("the key does not open the credentials");
+            faults.Add("the key does not decrypt the credentials");
     }
 }

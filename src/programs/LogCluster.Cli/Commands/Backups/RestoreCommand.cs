@@ -14,7 +14,7 @@ internal static class RestoreCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "restore",
-            "Brings a topic, a queue, a tenant or everything back from a backup, with the same offsets.",
+            "Restore a topic, queue, tenant or the whole cluster from a backup. Offsets are preserved.",
             "logctl restore topic orders"
         )
         {
@@ -23,7 +23,7 @@ internal static class RestoreCommand
                 RestoreScope.Topic,
                 new(
                     "topic",
-                    "Restores a topic with the positions of its groups.",
+                    "Restore a topic and its consumer group offsets.",
                     "logctl restore topic orders --execute",
                     "logctl restore topic orders --at 2h --as orders-old"
                 )
@@ -31,17 +31,21 @@ internal static class RestoreCommand
             Scoped(
                 common,
                 RestoreScope.Queue,
-                new("queue", "Restores an AMQP queue with its open messages and its bindings.", "logctl restore queue jobs")
+                new("queue", "Restore an AMQP queue with its unacknowledged messages and bindings.", "logctl restore queue jobs")
             ),
             Scoped(
                 common,
                 RestoreScope.Tenant,
-                new("tenant", "Restores the missing topics and queues of a tenant.", "logctl restore tenant shop --with-users")
+                new("tenant", "Restore the missing topics and queues of a tenant.", "logctl restore tenant shop --with-users")
             ),
             Scoped(
                 common,
                 RestoreScope.All,
-                new("all", "Restores all that the cluster lacks.", "logctl restore all --from s3://backups/shop --key-file backup.key")
+                new(
+                    "all",
+                    "Restore everything that is missing from the cluster.",
+                    "logctl restore all --from s3://backups/shop --key-file backup.key"
+                )
             ),
             RestoreEndCommands.Release(common),
             RestoreEndCommands.Cancel(common),
@@ -50,18 +54,21 @@ internal static class RestoreCommand
     private static LogctlCommand Scoped(CommonOptions common, RestoreScope scope, LogctlCommand command)
     {
         var (options, execute) = (new BackupOptions(), ExecuteOption.Create());
-        var name = new Argument<string>(command.Name) { Description = "Its name in the backup." };
-        var from = Parameter.WithValue<string?>("--from", "ADDRESS", $"The backup of another cluster: {AddressHelp}.");
-        var newName = Parameter.WithValue<string?>("--as", "NAME", "Restores it under another name.");
-        var host = Parameter.WithValue<string?>("--vhost", "NAME", "Its virtual host, if several have such a queue.");
+        var name = new Argument<string>(command.Name) { Description = "The name in the backup." };
+        var from = Parameter.WithValue<string?>("--from", "ADDRESS", $"Restore from another repository: {AddressHelp}.");
+        var newName = Parameter.WithValue<string?>("--as", "NAME", "Restore under a different name.");
+        var host = Parameter.WithValue<string?>("--vhost", "NAME", "The virtual host, if the queue name is ambiguous.");
         var replicas = Parameter.WithValue<short?>(
             "--replicas",
             "N",
-            "Replicas of each partition. Default: as before, as far as the cluster's size and default allow."
+            "Replication factor. Default: the original, as far as the cluster's size and default allow."
         );
         var except = Parameter.Repeatable("--except", "PATTERN", "Omit matching topics (* and ?); _schemas omits schemas. Repeatable.");
-        var withUsers = new Option<bool>("--with-users") { Description = "Also adds the users, ACLs and quotas that the cluster lacks." };
-        var withoutUsers = new Option<bool>("--without-users") { Description = "Leaves them out, also in an empty cluster." };
+        var withUsers = new Option<bool>("--with-users") { Description = "Also restore missing users, ACLs and quotas." };
+        var withoutUsers = new Option<bool>("--without-users")
+        {
+            Description = "Do not restore users, ACLs and quotas, even into an empty cluster.",
+        };
         var skipDamaged = new Option<bool>("--skip-damaged") { Description = "Restore around damaged objects, and list the offset gaps." };
         var ignoreSpace = new Option<bool>("--ignore-disk-space")
         {
@@ -160,7 +167,7 @@ internal static class RestoreCommand
         catch (OperationCanceledException)
         {
             throw new LogctlException(
-                "The restore goes on in the cluster. Repeat the command to follow it, or end it: logctl restore cancel"
+                "The restore continues in the background. Rerun the command to follow its progress, or cancel it: logctl restore cancel"
             );
         }
     }
@@ -185,21 +192,21 @@ internal static class RestoreCommand
 
         Say(
             context,
-            $"Using backup {report.BackupId} at {TimeText.ToIso(report.TimeMs)}. "
-                + "Later records are missing, and later work is repeated."
+            $"Using backup {report.BackupId} at {TimeText.ToIso(report.TimeMs)}. Later records are missing, and consumers repeat "
+                + "any later work."
         );
         foreach (var moved in preview.Lowered)
-            Say(context, $"Group {moved.Group} goes back from offset {moved.From} to {moved.To} in {moved.Topic}-{moved.Partition}.");
+            Say(context, $"Group {moved.Group} is rewound from offset {moved.From} to {moved.To} in {moved.Topic}-{moved.Partition}.");
         foreach (var note in preview.Notes.Union(report.Notes, StringComparer.Ordinal).Concat(report.Differences))
             Say(context, note);
         foreach (var item in report.Items.Where(item => item.State == RestoreState.Failed))
             Say(context, $"The {item.Kind} {item.Name} cannot be restored: {item.Problem}.");
         if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Failed))
-            Say(context, "Before you try another point with --at, free the names: logctl restore cancel");
+            Say(context, "Before you try another restore point with --at, delete the partially restored topics: logctl restore cancel");
         if (report.Problem.Length > 0)
-            Say(context, $"The restore has stopped, because {report.Problem}. Repeat the command to go on.");
+            Say(context, $"The restore has stopped, because {report.Problem}. Rerun the command to resume.");
         if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Restored))
-            Say(context, "Retention, compaction and times to live wait there until you agree: logctl restore resume");
+            Say(context, "Retention, compaction and TTLs are paused for the restored topics. To resume them, run: logctl restore resume");
     }
 
     private static Shown ActionOf(BackupResponse.RestoreItem item, bool isPreview) =>

@@ -16,7 +16,7 @@ internal static class RestoreEndCommands
         var (names, execute) = (Parameter.Words("topic", "Restored topics or queues. Default: all."), ExecuteOption.Create());
         var command = new LogctlCommand(
             "resume",
-            "Lets retention, compaction and times to live work on restored topics again.",
+            "Resume retention, compaction and TTLs for restored topics.",
             "logctl restore resume",
             "logctl restore resume --execute"
         )
@@ -33,7 +33,7 @@ internal static class RestoreEndCommands
             {
                 var topic = waiting.Contains(name) ? name : (await new ManagementClient(context.Cluster).FindStorageAsync(name))?.Topic;
                 topics.Add(
-                    topic is not null && waiting.Contains(topic) ? topic : throw new LogctlException($"{name} does not wait for a release.")
+                    topic is not null && waiting.Contains(topic) ? topic : throw new LogctlException($"Retention is not paused for {name}.")
                 );
             }
 
@@ -50,7 +50,7 @@ internal static class RestoreEndCommands
                 await context.Admin.Backups.CallAsync(BackupAction.Release, new() { Topics = topics });
             using (
                 var rows = context.List(
-                    "No restored topic waits for a release.",
+                    "No restored topic has paused retention.",
                     "topic",
                     "policy",
                     "retention",
@@ -63,13 +63,13 @@ internal static class RestoreEndCommands
                     rows.Write([
                         topic,
                         .. settings.Select(values => values[topic].FirstOrDefault()),
-                        context.Get(execute) ? "released" : "would be released",
+                        context.Get(execute) ? new Shown("released", "resumed") : new("would be released", "would be resumed"),
                     ]);
             }
 
             if (topics.Count == 0 || context.Get(execute))
                 return;
-            Say(context, "Records beyond these limits, and messages beyond their time to live, then go at once.");
+            Say(context, "Records beyond these limits, and messages whose TTL has expired, are then deleted immediately.");
             ExecuteOption.Remind(context, execute);
         });
     }
@@ -77,18 +77,14 @@ internal static class RestoreEndCommands
     public static LogctlCommand Cancel(CommonOptions common)
     {
         var execute = ExecuteOption.Create();
-        return new LogctlCommand(
-            "cancel",
-            "Ends a restore, and deletes the topics that it has not completed.",
-            "logctl restore cancel --execute"
-        )
+        return new LogctlCommand("cancel", "Cancel a restore, and delete the partially restored topics.", "logctl restore cancel --execute")
         {
             execute,
         }.WithChange(common, async context =>
         {
             var topics = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Incomplete;
             var status = context.Get(execute) ? (await context.Admin.Backups.CallAsync(BackupAction.CancelRestore)).Status : null;
-            using (var rows = context.List("No topic is half restored.", "topic", "action"))
+            using (var rows = context.List("No topic is partially restored.", "topic", "action"))
                 topics.ForEach(topic =>
                     rows.Write(
                         topic,

@@ -226,7 +226,7 @@ internal sealed class LogctlCommand(string name, string description, params stri
     public LogctlCommand WithChange(CommonOptions common, Func<CommandContext, Task> action) => WithChange(common, Completing(action));
 
     /// <summary>
-    /// Prompts for confirmation on a terminal, unless <c>--execute</c> is given. Use it after <c>WithChange</c>, and only for deletions that
+    /// Prompts for confirmation on a terminal, unless <c>--execute</c> is given. Use it after <c>WithChange</c>, only for deletions that
     /// existing scripts run without <c>--execute</c>.
     /// </summary>
     public LogctlCommand WithConfirmation()

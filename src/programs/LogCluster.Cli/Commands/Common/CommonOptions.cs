@@ -16,8 +16,7 @@ internal sealed class CommonOptions
         new("--bootstrap", "-b")
         {
             Description =
-                "Brokers to connect to first: HOST:PORT[,HOST:PORT...]. Default: "
-                + $"{BootstrapVariable}, then the context, then localhost:9092.",
+                $"Bootstrap servers: HOST:PORT[,HOST:PORT...]. Default: {BootstrapVariable}, then the context, then localhost:9092.",
             HelpName = "HOST:PORT,...",
             Recursive = true,
         };
@@ -26,7 +25,7 @@ internal sealed class CommonOptions
         new("--context")
         {
             Description =
-                $"A context of logctl context list, or a file with other contexts. Default: {ContextVariable}, then the current one.",
+                $"Connection profile (see logctl context list), or a context file. Default: {ContextVariable}, then the current context.",
             HelpName = "NAME|FILE",
             Recursive = true,
         };
@@ -34,7 +33,7 @@ internal sealed class CommonOptions
     public Option<string?> ClientFile { get; } =
         new("--command-config")
         {
-            Description = $"Kafka's client properties for TLS and the login. Default: {ClientFileVariable}, then the context.",
+            Description = $"Kafka client properties file for TLS and authentication. Default: {ClientFileVariable}, then the context.",
             HelpName = "FILE",
             Recursive = true,
         };
@@ -44,7 +43,7 @@ internal sealed class CommonOptions
     public Option<string?> Registry { get; } =
         new("--schema-registry")
         {
-            Description = $"The schema registry. Default: {HttpRegistry.Variable}, then that of the cluster.",
+            Description = $"Schema registry URL. Default: {HttpRegistry.Variable}, then the cluster's built-in registry.",
             HelpName = "URL",
             Recursive = true,
         };
@@ -52,7 +51,7 @@ internal sealed class CommonOptions
     public Option<TimeSpan?> Timeout { get; } =
         new("--timeout")
         {
-            Description = "How long to wait for the cluster (5s, 2m). Default: 30s.",
+            Description = "Timeout for cluster requests (5s, 2m). Default: 30s.",
             HelpName = "DURATION",
             CustomParser = result => TypedDuration.ParseUpTo(TimeSpan.FromHours(1), "--timeout", result),
             Recursive = true,
@@ -61,16 +60,16 @@ internal sealed class CommonOptions
     public Option<OutputFormat> Output { get; } =
         new("--output", "-o")
         {
-            Description = "The format of the results.",
+            Description = "Output format.",
             Recursive = true,
             CustomParser = OutputFormats.Parse,
         };
 
     public Option<bool> LocalTime { get; } =
-        new("--local-time") { Description = "Prints and reads times in the zone of this machine (TZ), instead of UTC.", Recursive = true };
+        new("--local-time") { Description = "Print and parse times in the local time zone (TZ) instead of UTC.", Recursive = true };
 
     /// <summary>Each command that changes something has it.</summary>
-    public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Only shows what would change." };
+    public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Preview the change without applying it." };
 
     public CommonOptions()
     {
@@ -141,7 +140,7 @@ internal static class Bootstrap
             addresses.Add(address);
         }
 
-        return addresses.Count > 0 ? addresses : throw Mistake($"{source} names no broker.", isCommandLine);
+        return addresses.Count > 0 ? addresses : throw Mistake($"{source} contains no broker address.", isCommandLine);
     }
 
     private static Exception Mistake(string message, bool isCommandLine) =>

@@ -9,13 +9,13 @@ namespace LogCluster.Cli.Commands.Common;
 /// <summary>The options that change configuration.</summary>
 internal sealed class ConfigChangeOptions
 {
-    public Option<string[]> Set { get; } = NamedValues.Option("--set", "Sets the value of a key, such as retention.ms=7d; repeatable.");
+    public Option<string[]> Set { get; } = NamedValues.Option("--set", "Set a value, such as retention.ms=7d; repeatable.");
 
-    public Option<string[]> Unset { get; } = Parameter.Repeatable("--unset", "NAME", "Resets a key to its default; repeatable.");
+    public Option<string[]> Unset { get; } = Parameter.Repeatable("--unset", "NAME", "Reset a setting to its default; repeatable.");
 
-    public Option<string[]> Append { get; } = NamedValues.Option("--append", "Adds a value to a list; repeatable.");
+    public Option<string[]> Append { get; } = NamedValues.Option("--append", "Add a value to a list; repeatable.");
 
-    public Option<string[]> Subtract { get; } = NamedValues.Option("--subtract", "Removes a value from a list; repeatable.");
+    public Option<string[]> Subtract { get; } = NamedValues.Option("--subtract", "Remove a value from a list; repeatable.");
 
     public IReadOnlyList<ConfigChange> Read(CommandContext context)
     {

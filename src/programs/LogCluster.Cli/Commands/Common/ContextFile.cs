@@ -75,7 +75,7 @@ internal sealed class ContextFile(string path)
     public string AddressesOf(string? name)
     {
         if ((name ?? Current) is not { } wanted)
-            return _unnamed ?? throw new LogctlException("No context is chosen. Choose one: logctl context use NAME");
+            return _unnamed ?? throw new LogctlException("No context is selected. Select one: logctl context use NAME");
         return Contexts.GetValueOrDefault(wanted)
             ?? throw new WrongCommandLineException($"There is no context {wanted} in {path}.{NearestWord.Suggest(wanted, Contexts.Keys)}");
     }

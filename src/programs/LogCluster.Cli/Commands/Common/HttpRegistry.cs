@@ -25,7 +25,7 @@ internal static class HttpRegistry
     public static Func<RegistryCall, Task<RegistryReply>> Open(string url, TimeSpan timeout)
     {
         if (!Uri.TryCreate(url, UriKind.Absolute, out var address) || address.Scheme is not ("http" or "https"))
-            throw new WrongCommandLineException("The address of a schema registry is http[s]://[USER:PASSWORD@]HOST:PORT.");
+            throw new WrongCommandLineException("The schema registry URL must have the form http[s]://[USER:PASSWORD@]HOST:PORT.");
         var root = address.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped).TrimEnd('/');
         return async call =>
         {

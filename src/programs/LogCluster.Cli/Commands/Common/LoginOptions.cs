@@ -16,13 +16,13 @@ internal sealed class LoginOptions
     private readonly Option<string?> _user = Parameter.WithValue<string?>(
         "--user",
         "NAME",
-        $"Authenticates as this user. Default: {UserVariable}.",
+        $"Authenticate as this user. Default: {UserVariable}.",
         "-u"
     );
     private readonly Option<string?> _passwordFile = Parameter.WithValue<string?>(
         "--password-file",
         "FILE",
-        $"A file with that user's password; - is stdin. Default: {PasswordVariable}, then a prompt."
+        $"Read the password from this file; - is stdin. Default: {PasswordVariable}, then a prompt."
     );
     private readonly Option<string?> _mechanism = Parameter.WithValue<string?>(
         "--sasl-mechanism",
@@ -63,7 +63,7 @@ internal sealed class LoginOptions
             mayPrompt && !Console.IsInputRedirected
                 ? NewPassword.ReadHidden($"Password for {user}: ")
                 : throw new WrongCommandLineException(
-                    $"--user takes only a name. For the password, use --password-file or {PasswordVariable}."
+                    $"--user accepts only a user name. For the password, use --password-file or {PasswordVariable}."
                 );
         return _login = new(mechanism, user, password);
     }

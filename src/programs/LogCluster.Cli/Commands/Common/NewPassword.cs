@@ -14,10 +14,10 @@ internal sealed class NewPassword
         Parameter.WithValue<string?>(
             "--new-password-file",
             "FILE",
-            "A file with the password; - is stdin. Without it or --generate the command asks."
+            "Read the new password from this file; - is stdin. Default: a prompt, unless you use --generate."
         );
 
-    public Option<bool> Generated { get; } = new("--generate") { Description = "Makes a password, and shows it this once." };
+    public Option<bool> Generated { get; } = new("--generate") { Description = "Generate a password, and print it once." };
 
     /// <summary>Generates a password of 128 bits, in characters that no file format has to escape.</summary>
     public static string Generate() => RandomNumberGenerator.GetHexString(32, lowercase: true);
@@ -26,7 +26,7 @@ internal sealed class NewPassword
     public static string ReadFile(string path) =>
         (path == "-" ? Console.In.ReadToEnd() : File.ReadAllText(path)).TrimEnd('\r', '\n') is { Length: > 0 } password
             ? password
-            : throw new LogctlException($"{path} has no password.");
+            : throw new LogctlException($"{path} contains no password.");
 
     public string Read(CommandContext context) =>
         (context.Get(FromFile), context.Get(Generated)) switch
@@ -39,8 +39,8 @@ internal sealed class NewPassword
 
     private static string Ask()
     {
-        var (first, second) = (ReadHidden("New password: "), ReadHidden("Once more: "));
-        return first.Length > 0 && first == second ? first : throw new LogctlException("The passwords are empty or differ.");
+        var (first, second) = (ReadHidden("New password: "), ReadHidden("Repeat password: "));
+        return first.Length > 0 && first == second ? first : throw new LogctlException("The passwords are empty or do not match.");
     }
 
     public static string ReadHidden(string prompt)

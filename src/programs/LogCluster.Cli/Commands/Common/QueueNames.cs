@@ -76,7 +76,8 @@ internal sealed class QueueNames(AdminClient admin)
             var words = QueueText.WordsFor(owner.Name, owner.Vhost);
             CommandContext.Errors.WriteLine(
                 SafeText.Escape(
-                    $"{group.Group} is the AMQP queue {owner.Name}, whose consumers are no members. See: logctl queues describe {words}"
+                    $"{group.Group} is the AMQP queue {owner.Name}, whose consumers are not group members. See: logctl queues "
+                        + $"describe {words}"
                 )
             );
         }

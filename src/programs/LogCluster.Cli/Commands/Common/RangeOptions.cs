@@ -7,11 +7,11 @@ namespace LogCluster.Cli.Commands.Common;
 internal sealed class RangeOptions
 {
     private readonly Option<int?> _partition = Parameter.WithValue<int?>("--partition", "N", "Only this partition.", "-p");
-    private readonly Option<string?> _from = Parameter.WithValue<string?>("--from", "WHERE", $"Where to start: {PositionText.Help}.");
+    private readonly Option<string?> _from = Parameter.WithValue<string?>("--from", "WHERE", $"Start position: {PositionText.Help}.");
     private readonly Option<string?> _to = Parameter.WithValue<string?>(
         "--to",
         "WHERE",
-        "Where to stop, exclusive, in the same form as --from."
+        "End position (exclusive), in the same format as --from."
     );
 
     public RangeOptions(Command command) => Array.ForEach<Option>([_partition, _from, _to], command.Options.Add);

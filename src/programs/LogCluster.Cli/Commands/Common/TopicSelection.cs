@@ -85,7 +85,7 @@ internal static class TopicSelection
 /// <summary><c>--if-exists</c>: lets a command pass over topics that do not exist.</summary>
 internal static class IfExistsOption
 {
-    public static Option<bool> Create() => new("--if-exists") { Description = "Skips topics that do not exist." };
+    public static Option<bool> Create() => new("--if-exists") { Description = "Skip topics that do not exist." };
 
     /// <summary>The wanted topics. One that does not exist fails the command unless the option is given.</summary>
     public static List<TopicInfo> Select(
@@ -115,7 +115,7 @@ internal static class NamedValues
         {
             var equals = value.IndexOf('=', StringComparison.Ordinal);
             if (equals <= 0)
-                throw new WrongCommandLineException($"{option} needs NAME=VALUE, not {value}.");
+                throw new WrongCommandLineException($"{option} requires NAME=VALUE, not {value}.");
             parsed.Add(new(value[..equals].Trim(), value[(equals + 1)..]));
         }
 

@@ -13,7 +13,7 @@ internal static class WatchOption
     public static Option<TimeSpan?> Create() =>
         new("--watch", "-w")
         {
-            Description = $"Repeats the output at this interval until Ctrl-C. Default: {DefaultSeconds}s.",
+            Description = $"Refresh the output at this interval until Ctrl-C. Default: {DefaultSeconds}s.",
             HelpName = "DURATION",
             Arity = ArgumentArity.ZeroOrOne,
             CustomParser = result =>
@@ -95,7 +95,7 @@ internal static class ExecuteOption
         """;
 
     public static Option<bool> Create() =>
-        new("--execute") { Description = "Makes the change. Without it the command only shows what would change." };
+        new("--execute") { Description = "Apply the change. Without this option, the command only shows a preview." };
 
     /// <summary>Throws <see cref="LogctlException"/> if the user declines. Never prompts if a standard stream is redirected.</summary>
     public static void ConfirmOnTerminal(string description)

@@ -18,11 +18,11 @@ internal static class ConsoleCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var port = Parameter.WithValue<int>("--port", "PORT", "The port on this machine. Default: a free one.");
-        var readOnly = new Option<bool>("--read-only") { Description = "Refuses every change." };
+        var port = Parameter.WithValue<int>("--port", "PORT", "Local port. Default: any free port.");
+        var readOnly = new Option<bool>("--read-only") { Description = "Reject all changes." };
         return new LogctlCommand(
             "console",
-            "Serves the web console on this machine until Ctrl-C, also for Apache Kafka.",
+            "Serve the web console locally. It runs until Ctrl-C, and also works with Apache Kafka.",
             "logctl console",
             "logctl console --port 8080"
         )

@@ -10,7 +10,10 @@ namespace LogCluster.Cli.Commands.Diagnosis;
 internal static class DebugCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("debug", "Collects what others need to understand a problem.", "logctl debug bundle") { DebugBundleCommand.Create(common) };
+        new("debug", "Collect diagnostics for a bug report or support request.", "logctl debug bundle")
+        {
+            DebugBundleCommand.Create(common),
+        };
 }
 
 /// <summary>
@@ -27,8 +30,8 @@ internal static class DebugBundleCommand
         };
         return new LogctlCommand(
             "bundle",
-            "Writes configuration, metadata, health and metrics of all nodes that respond to one archive. "
-                + "Passwords and records are not in it.",
+            "Write the configuration, metadata, health and metrics of all reachable nodes to an archive. "
+                + "It excludes passwords and records.",
             "logctl debug bundle",
             "logctl debug bundle incident-42.tar.gz"
         )
@@ -44,7 +47,7 @@ internal static class DebugBundleCommand
             CommandContext.Errors.WriteLine(
                 missing == 0
                     ? $"Wrote {written}."
-                    : $"Wrote {written}. Its {DebugBundle.MissingFile} names {Plural.Of(missing, "part")} that could not " + "be collected."
+                    : $"Wrote {written}. Its {DebugBundle.MissingFile} lists {Plural.Of(missing, "part")} that could not be collected."
             );
         });
     }
@@ -61,7 +64,7 @@ internal static class DebugBundleCommand
     private static async Task<int> PrintAsync(CommandContext context)
     {
         if (!Console.IsOutputRedirected)
-            throw new LogctlException("A terminal would damage the archive. Redirect it to a file, and run kubectl or docker without -t.");
+            throw new LogctlException("A terminal would corrupt the archive. Redirect it to a file, and run kubectl or docker without -t.");
         await using var target = Console.OpenStandardOutput();
         return await CollectAsync(context, target);
     }
@@ -70,7 +73,7 @@ internal static class DebugBundleCommand
     private static async Task<int> WriteAsync(CommandContext context, string path)
     {
         if (File.Exists(path))
-            throw new LogctlException($"{path} already exists. Name another file: logctl debug bundle FILE");
+            throw new LogctlException($"{path} already exists. Specify another file: logctl debug bundle FILE");
         var unfinished = PosixDisk.Instance.UnusedPath($"{path}.part");
         try
         {

@@ -15,25 +15,25 @@ internal static class HealthCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var wait = Parameter.WithValue<string?>("--wait", "DURATION", "Waits until all is well, at most this long (90s, 5m).");
+        var wait = Parameter.WithValue<string?>("--wait", "DURATION", "Wait up to this long for the cluster to become healthy (90s, 5m).");
         var disk = Parameter
-            .WithValue<double>("--disk-full", "PERCENT", "A disk counts as full at this percentage.")
+            .WithValue<double>("--disk-full", "PERCENT", "Disk usage at which a disk is reported as full.")
             .ByDefault(HealthReport.DefaultDiskPercentMax);
         var stop = Parameter.WithValue<int?>(
             "--before-stop",
             "NODE",
-            "Checks only whether this node may stop: partitions and controllers go on without it."
+            "Check only whether partitions and the controller quorum stay available if this node stops."
         );
         var announce = Parameter.WithValue<int?>(
             "--announce-stop",
             "PORT",
-            "Tells the node with this plain HTTP port on 127.0.0.1 that it will stop, and checks that it may."
+            "Announce a shutdown to the node with this plain HTTP port on 127.0.0.1, and check that it is safe to stop."
         );
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "health",
-            "Checks controllers, brokers, partitions, disks and groups. "
-                + "The exit code is 1 for a problem of the cluster, not for a warning.",
+            "Check the health of controllers, brokers, partitions, disks and groups. "
+                + "Exits with 1 if a check fails or cannot run, but not for warnings.",
             "logctl health",
             "logctl health --wait 2m && deploy",
             "logctl health --watch 5",
@@ -108,7 +108,7 @@ internal static class HealthCommand
             );
             if (!response.IsSuccessStatusCode)
                 throw new LogctlException(
-                    $"The node may not stop: {(await response.Content.ReadAsStringAsync(context.Cancellation)).Trim()}"
+                    $"The node is not safe to stop: {(await response.Content.ReadAsStringAsync(context.Cancellation)).Trim()}"
                 );
             return ExitCode.Done;
         }

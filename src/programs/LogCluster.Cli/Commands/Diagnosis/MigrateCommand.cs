@@ -11,10 +11,10 @@ internal static class MigrateCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var files = Parameter.Words("file", "The server.properties of nodes. Run this where their key stores are.");
+        var files = Parameter.Words("file", "The nodes' server.properties files. Their keystores must be accessible from this machine.");
         var check = new LogctlCommand(
             "check",
-            "Says what stands in the way of a roll from Apache Kafka to LogCluster, or back. Changes nothing.",
+            "Check for blockers to a rolling migration from Apache Kafka, or to a rollback. This command is read-only.",
             "logctl migrate check server.properties"
         )
         {
@@ -26,7 +26,7 @@ internal static class MigrateCommand
                 checks.Add(await CheckFileAsync(file, context.Cancellation));
             return HealthCommand.Show(context, checks);
         });
-        return new("migrate", "Helps to move from Apache Kafka or RabbitMQ, and back.", "logctl migrate check")
+        return new("migrate", "Migrate from Apache Kafka or RabbitMQ, or roll back.", "logctl migrate check")
         {
             check,
             MigrateRabbitCommand.Create(common),
@@ -42,7 +42,7 @@ internal static class MigrateCommand
             return new(
                 file,
                 null,
-                [new Finding.CheckFailed(new LogctlException("the program logcluster is neither beside logctl nor on the PATH"))]
+                [new Finding.CheckFailed(new LogctlException("the logcluster binary is neither next to logctl nor on the PATH"))]
             );
         var start = new ProcessStartInfo(program, ["config", "--config", file])
         {

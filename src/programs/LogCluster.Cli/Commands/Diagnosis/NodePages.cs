@@ -62,12 +62,15 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
                     isLoopback
                     && !(response.Headers.TryGetValues(NodeHeader, out var ids) && ids.Contains($"{node}", StringComparer.Ordinal))
                 )
-                    throw new HttpRequestException("Another program responds.");
+                    throw new HttpRequestException("The port belongs to another service.");
                 bundle.Add($"nodes/{node}/{file}", await response.Content.ReadAsStringAsync(cancellation));
             }
             catch (HttpRequestException e) when (isLoopback && e.HttpRequestError != HttpRequestError.SecureConnectionError)
             {
-                bundle.AddMissing(all, $"its {ListenerKey}, {listener}, responds on its own machine only. Run this command there, too.");
+                bundle.AddMissing(
+                    all,
+                    $"its {ListenerKey}, {listener}, is reachable only from the node's own machine. Run this command there, too."
+                );
                 return;
             }
             catch (Exception e) when (e is HttpRequestException or OperationCanceledException or UriFormatException)

@@ -13,7 +13,7 @@ internal static class LogCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "log",
-            "Reads, checks and repairs the files of a data directory.",
+            "Inspect, verify and repair the files in a data directory.",
             "logctl log dump /var/lib/logcluster/orders-0",
             "logctl log verify /var/lib/logcluster",
             "logctl log verify --cluster"
@@ -34,15 +34,18 @@ internal static class LogDumpCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var paths = new Argument<string[]>("path") { Description = "Files or directories.", Arity = ArgumentArity.OneOrMore };
-        var records = new Option<bool>("--records") { Description = "Records instead of batches; the default in json and jsonl." };
-        var batches = new Option<bool>("--batches") { Description = "Batches instead of records." };
-        var decode = new Option<bool>("--decode") { Description = "In json and jsonl, decodes the records of internal topics." };
-        var control = new Option<bool>("--control") { Description = "In json, jsonl and csv, includes control records." };
-        var base64 = new Option<bool>("--base64") { Description = "In json and jsonl, shows every key and value in base64, also text." };
-        var all = new Option<bool>("--all") { Description = "Includes temporary files and records below the log start offset." };
+        var records = new Option<bool>("--records") { Description = "Print records instead of batches; the default in json and jsonl." };
+        var batches = new Option<bool>("--batches") { Description = "Print batches instead of records." };
+        var decode = new Option<bool>("--decode") { Description = "In json and jsonl, decode the records of internal topics." };
+        var control = new Option<bool>("--control") { Description = "In json, jsonl and csv, include control records." };
+        var base64 = new Option<bool>("--base64")
+        {
+            Description = "In json and jsonl, print all keys and values in base64, including text.",
+        };
+        var all = new Option<bool>("--all") { Description = "Include temporary files and records below the log start offset." };
         return new LogctlCommand(
             "dump",
-            "Shows the content of files: segments, indexes, producer snapshots, checkpoints, metadata snapshots, whole directories.",
+            "Print the contents of segments, indexes, producer snapshots, checkpoints, metadata snapshots or whole directories.",
             "logctl log dump data/orders-0/00000000000000000000.log --records",
             "logctl log dump data/orders-0/00000000000000000000.timeindex",
             "logctl log dump data --output jsonl > records.jsonl",
@@ -94,15 +97,15 @@ internal static class LogVerifyCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var paths = Parameter.Words("directory", "Data directories (entries of log.dirs), or the directories of partitions in them.");
+        var paths = Parameter.Words("directory", "Data directories (entries of log.dirs), or partition directories.");
         var cluster = new Option<bool>("--cluster")
         {
-            Description = "Compares the replicas of a running cluster below the high watermark instead.",
+            Description = "Compare the replicas of a running cluster below the high watermark instead.",
         };
         var topics = TopicSelection.Option();
         return new LogctlCommand(
             "verify",
-            "Checks every file of a data directory, and the files against each other. Changes nothing. Stop the node first.",
+            "Verify the integrity and consistency of all files in a data directory. This command is read-only. Stop the node first.",
             "logctl log verify /var/lib/logcluster",
             "logctl log verify /var/lib/logcluster/orders-0",
             "logctl log verify data --output json",
@@ -116,7 +119,7 @@ internal static class LogVerifyCommand
         {
             var directories = context.Get(paths);
             if (context.Get(cluster) == directories.Length > 0 || (!context.Get(cluster) && context.IsGiven(topics)))
-                throw new WrongCommandLineException("Name data directories, or use --cluster, perhaps with --topic.");
+                throw new WrongCommandLineException("Specify data directories, or use --cluster, optionally with --topic.");
             return context.Get(cluster) ? await ReplicaVerification.RunAsync(context, context.Get(topics)!) : Verify(context, directories);
         });
     }
@@ -147,8 +150,8 @@ internal static class LogVerifyCommand
                 && DataDirectoryCheck.IsInUse(directory)
             )
                 CommandContext.Errors.WriteLine(
-                    $"A running node uses {directory} and changes its files. Stop it first: "
-                        + "otherwise a write in progress can look like a fault."
+                    $"A running node uses {directory} and changes its files. Stop it first: otherwise a write in progress can look "
+                        + "like corruption."
                 );
             if (DataDirectoryCheck.IsPartition(path))
                 new DataDirectoryCheck(Path.GetDirectoryName(path)!, report).RunPartition(Path.GetFileName(path), context.Cancellation);

@@ -18,17 +18,18 @@ internal static class LogRepairCommand
     {
         var paths = new Argument<string[]>("directory")
         {
-            Description = "Directories of partitions of a stopped node. Without --execute also data directories (entries of log.dirs).",
+            Description = "Partition directories of a stopped node. A preview also accepts data directories (entries of log.dirs).",
             Arity = ArgumentArity.OneOrMore,
         };
 
         var execute = new Option<bool>("--execute")
         {
-            Description = "Repairs the partitions. The original of each file stays beside it, with the suffix .damaged.",
+            Description = "Repair the partitions. Each original file is preserved with the suffix .damaged.",
         };
         return new LogctlCommand(
             "repair",
-            "Repairs what verify finds. Start the node instead if other replicas are in sync: it gets its records back from them.",
+            "Repair the corruption that verify reports. If other replicas are in sync, start the node instead: "
+                + "it recovers the records from them.",
             "logctl log repair /var/lib/logcluster --dry-run",
             "logctl log repair /var/lib/logcluster/orders-0 --execute"
         )
@@ -43,8 +44,8 @@ internal static class LogRepairCommand
         var steps = new List<RepairStep>();
         if (executes && Array.Find(paths, path => !DataDirectoryCheck.IsPartition(path)) is { } whole)
             throw new WrongCommandLineException(
-                $"{whole} is not the directory of a partition. Name each partition to repair: "
-                    + "what is damaged there is lost, unless another replica still has it."
+                $"{whole} is not a partition directory. Specify each partition to repair: its corrupt records are lost, unless "
+                    + "another replica has them."
             );
         foreach (var path in paths.Select(path => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))))
         {
@@ -56,8 +57,8 @@ internal static class LogRepairCommand
                 throw new LogctlException($"A running node uses {directory}. Stop it first.");
             if (LogJournal.HasFilesIn(PosixDisk.Instance, directory))
                 throw new LogctlException(
-                    $"The journal of {directory} may still have the damaged records. "
-                        + "Start the node, which restores them, and stop it cleanly before a repair."
+                    $"The journal of {directory} may still contain the damaged records. Start the node, which restores them, and "
+                        + "stop it cleanly before a repair."
                 );
             var report = new VerifyReport(_ => { });
             var check = new DataDirectoryCheck(directory, report);

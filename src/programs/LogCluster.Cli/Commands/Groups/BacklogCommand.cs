@@ -17,15 +17,15 @@ internal static class BacklogCommand
         const string Example = "logctl backlog fan-out billing orders --partitions 30";
         var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
         var topic = new Argument<string>("topic") { Description = "The topic with the backlog." };
-        var partitions = Parameter.WithValue<int>("--partitions", "N", "How many consumers will drain the backlog.");
+        var partitions = Parameter.WithValue<int>("--partitions", "N", "Number of consumers that will drain the backlog.");
         var cancel = new Option<bool>("--cancel")
         {
-            Description = "Ends a fan-out. The group then reads its whole backlog, also the part that was drained.",
+            Description = "Cancel a fan-out. The group then reads its whole backlog, including records that were already drained.",
         };
         var fanOut = new LogctlCommand(
             "fan-out",
-            "Holds a group, copies its unread records into a wider topic, waits until more consumers have drained that, "
-                + "and releases the group past them.",
+            "Pause a group, copy its backlog to a topic with more partitions, wait for extra consumers to drain it, and resume the "
+                + "group after the backlog.",
             Example,
             $"{Example} --execute"
         )
@@ -41,27 +41,26 @@ internal static class BacklogCommand
             var running = await work.FindAsync();
             if (running is null && context.Get(cancel))
                 throw new LogctlException(
-                    $"No fan-out of {context.Get(name)} in {context.Get(topic)} has begun. If the group is held: logctl groups resume"
+                    $"No fan-out of {context.Get(name)} in {context.Get(topic)} is in progress. If the group is paused: logctl "
+                        + "groups resume"
                 );
             if (running is null && context.Get(partitions) < 1)
                 throw new WrongCommandLineException("--partitions is required, with the number of consumers that will drain the backlog.");
             var source = running?.Source ?? await work.PlanAsync();
+            var (value, text) =
+                context.Get(cancel) ? ("cancel", "cancel")
+                : running is null ? ("hold and fan out", "pause and fan out")
+                : ("go on", "continue");
             using (var rows = context.Rows("group", "topic", "records", "target", "action"))
                 rows.Write(
                     context.Get(name),
                     source.Topic,
                     source.Count,
                     work.Target,
-                    ExecuteOption.Action(
-                        context,
-                        execute,
-                        context.Get(cancel) ? "cancel"
-                            : running is null ? "hold and fan out"
-                            : "go on"
-                    )
+                    new Shown(ExecuteOption.Action(context, execute, value), ExecuteOption.Action(context, execute, text))
                 );
             if (context.Get(cancel))
-                Say($"The group stays where it is, so it also reads the records that {work.Target} has drained.");
+                Say($"The group's offsets are unchanged, so it also reads the records that {work.Target} has drained.");
             ExecuteOption.Remind(context, execute);
             if (!context.Get(execute))
                 return;
@@ -75,14 +74,14 @@ internal static class BacklogCommand
                     + $"logctl topics delete {work.Target} --execute"
             );
         });
-        return new("backlog", "Helps a group out of a backlog.", Example) { fanOut };
+        return new("backlog", "Spread a consumer group's backlog over more partitions.", Example) { fanOut };
     }
 
     private static async Task FollowAsync(CommandContext context, BacklogFanOut work, ExchangeInfo exchange)
     {
         Say(
-            $"Start consumers of the topic {work.Target} with group.id={work.Target}. "
-                + "After an interruption the group stays held, and the same command goes on."
+            $"Start consumers of the topic {work.Target} with group.id={work.Target}. If this command is interrupted, the group "
+                + "stays paused; rerun it to continue."
         );
         for (FanOutProgress? shown = null; shown is not { IsDone: true }; await Task.Delay(PollInterval, context.Cancellation))
         {

@@ -10,7 +10,12 @@ namespace LogCluster.Cli.Commands.Groups;
 internal static class GroupsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("groups", "Lists, diagnoses, holds and deletes groups.", "logctl groups list", "logctl groups describe billing --watch")
+        new(
+            "groups",
+            "List, diagnose, pause, resume and delete consumer groups.",
+            "logctl groups list",
+            "logctl groups describe billing --watch"
+        )
         {
             GroupsListCommand.Create(common),
             GroupsDescribeCommand.Create(common),
@@ -44,7 +49,7 @@ internal static class GroupsListCommand
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "list",
-            "Lists groups.",
+            "List groups.",
             "logctl groups list",
             "logctl groups list --state Stable --state PreparingRebalance"
         )
@@ -107,11 +112,11 @@ internal static class GroupsDescribeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = GroupArgument.Many();
-        var members = new Option<bool>("--members") { Description = "One row for each member, without the lag." };
+        var members = new Option<bool>("--members") { Description = "Show one row per member, without the lag." };
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "describe",
-            "Describes groups: which member reads which partition, and how far behind. Shows the records of a share group by state.",
+            "Show the partition assignment and consumer lag of groups. For a share group, show record counts by state.",
             "logctl groups describe billing",
             "logctl groups describe billing --members -o json"
         )
@@ -281,7 +286,7 @@ internal static class GroupsDeleteCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "delete",
-            "Deletes groups and their committed offsets.",
+            "Delete groups and their committed offsets.",
             "logctl groups delete billing",
             "logctl groups delete billing --execute"
         )
@@ -315,10 +320,14 @@ internal static class GroupsDeleteCommand
 internal static class GroupsHoldCommand
 {
     public static LogctlCommand Hold(CommonOptions common) =>
-        Create(common, "pause", "Takes all partitions from the members, which wait without an error. Its offsets can then be changed.");
+        Create(
+            common,
+            "pause",
+            "Pause a group, so that you can change its offsets. Its members stay connected, but their partitions are revoked."
+        );
 
     public static LogctlCommand Release(CommonOptions common) =>
-        Create(common, "resume", "Ends a hold: the members go on from the committed offsets.");
+        Create(common, "resume", "Resume a paused group from its committed offsets.");
 
     private static LogctlCommand Create(CommonOptions common, string verb, string description)
     {
@@ -326,7 +335,7 @@ internal static class GroupsHoldCommand
         var uncommitted = Parameter.WithValue<string?>(
             "--uncommitted",
             "WHERE",
-            "Where the group goes on in partitions that have records but no commit: earliest, or latest for their present end."
+            "Where to resume in partitions that have records but no committed offset: earliest, or latest for the current log end offset."
         );
         var command = new LogctlCommand(verb, description, $"logctl groups {verb} billing") { name };
         command.FormerName = verb == "pause" ? "hold" : "release";

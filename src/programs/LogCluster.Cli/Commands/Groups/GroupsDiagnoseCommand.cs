@@ -14,16 +14,16 @@ internal static class GroupsDiagnoseCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = GroupArgument.Many();
-        var partitions = new Option<bool>("--partitions") { Description = "One row for each partition, with its own verdict." };
+        var partitions = new Option<bool>("--partitions") { Description = "Show one row per partition, with its own status." };
         var observe = Parameter.WithValue<string?>(
             "--observe",
             "DURATION",
-            "On Apache Kafka: watches all groups this long, at least four commit intervals. Default: "
-                + "only those that are behind, up to 2m."
+            "On Apache Kafka, observe all groups for this long (at least four commit intervals). Default: "
+                + "only lagging groups, for up to 2m."
         );
         return new LogctlCommand(
             "diagnose",
-            "Says how groups are doing, why, and what to try next.",
+            "Explain why groups are lagging or stuck, and suggest a fix.",
             "logctl groups diagnose",
             "logctl groups diagnose billing --partitions -o json"
         )

@@ -9,7 +9,7 @@ internal static class OffsetsCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "offsets",
-            "Shows and changes the committed offsets and the lag of groups.",
+            "Show consumer lag, and manage committed offsets.",
             "logctl offsets lag billing --watch",
             "logctl offsets reset billing --topic orders --to 2h",
             "logctl offsets export billing > billing.csv"
@@ -39,7 +39,7 @@ internal static class OffsetsListCommand
         var topics = TopicSelection.Option();
         return new LogctlCommand(
             "list",
-            "Lists committed offsets.",
+            "List committed offsets.",
             "logctl offsets list",
             "logctl offsets list billing --topic orders -o csv"
         )
@@ -75,7 +75,7 @@ internal static class OffsetsDescribeCommand
     {
         var name = GroupArgument.One();
         var watch = WatchOption.Create();
-        return new LogctlCommand("describe", "Describes the committed offsets of a group.", "logctl offsets describe billing")
+        return new LogctlCommand("describe", "Describe the committed offsets of a group.", "logctl offsets describe billing")
         {
             name,
             watch,
@@ -126,7 +126,7 @@ internal static class OffsetsDeleteCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "delete",
-            "Deletes committed offsets of a group.",
+            "Delete committed offsets of a group.",
             "logctl offsets delete billing --topic orders --execute",
             "logctl offsets delete billing --topic orders:0,1"
         )

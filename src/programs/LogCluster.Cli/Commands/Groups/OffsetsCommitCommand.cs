@@ -20,7 +20,7 @@ internal static class OffsetsCommitCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "commit",
-            "Commits offsets for a group without members.",
+            "Commit offsets for a group without members.",
             "logctl offsets commit billing --offset orders:0=42 --offset orders:1=7 --execute"
         )
         {
@@ -41,9 +41,9 @@ internal static class OffsetsImportCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = new Argument<string>("group") { Description = "Name of the group, which may be new." };
-        var file = new Argument<string>("file") { Description = "A file that offsets export wrote." };
+        var file = new Argument<string>("file") { Description = "A file created by offsets export." };
         var execute = ExecuteOption.Create();
-        return new LogctlCommand("import", "Commits offsets from a file.", "logctl offsets import billing-copy billing.csv --execute")
+        return new LogctlCommand("import", "Commit offsets from a file.", "logctl offsets import billing-copy billing.csv --execute")
         {
             name,
             file,
@@ -62,7 +62,7 @@ internal static class OffsetsExportCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = GroupArgument.One();
-        return new LogctlCommand("export", "Writes the committed offsets of a group as CSV.", "logctl offsets export billing > billing.csv")
+        return new LogctlCommand("export", "Write the committed offsets of a group as CSV.", "logctl offsets export billing > billing.csv")
         {
             name,
         }.WithAction(common, async context =>

@@ -14,7 +14,7 @@ internal static class OffsetsHistoryCommand
         var (name, count) = (GroupArgument.One(), CountOption.Create("The last N commits.", 20));
         return new LogctlCommand(
             "history",
-            "Shows the last commits, resets and deletions of a group: when, from where to where, and by whom.",
+            "Show a group's recent offset commits, resets and deletions, with their time, offsets and user.",
             "logctl offsets history billing"
         )
         {
@@ -29,7 +29,7 @@ internal static class OffsetsHistoryCommand
             ).ReadAsync(context.Get(count));
             if (!hasCommits)
                 await CommandContext.Errors.WriteLineAsync(
-                    "Only resets and deletions: commits need the permission to read __consumer_offsets."
+                    "Showing only resets and deletions. Listing commits requires permission to read __consumer_offsets."
                 );
             using var rows = context.List(
                 $"No offsets of group {context.Get(name)} are known.",
@@ -68,10 +68,10 @@ internal static class OffsetsUndoCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var (name, execute) = (GroupArgument.One(), ExecuteOption.Create());
-        var evenIfMoved = new Option<bool>("--even-if-moved") { Description = "Also if the group has committed other offsets since." };
+        var evenIfMoved = new Option<bool>("--even-if-moved") { Description = "Undo even if the group has committed other offsets since." };
         return new LogctlCommand(
             "undo",
-            "Takes back the last reset or deletion of offsets, or of the whole group. A second undo takes back the first.",
+            "Undo the last offset reset, offset deletion or group deletion. A second undo reverts the first.",
             "logctl offsets undo billing",
             "logctl offsets undo billing --execute"
         )
@@ -85,8 +85,8 @@ internal static class OffsetsUndoCommand
             var plan = await undo.PlanAsync(expectedTimeMs: null, context.Cancellation);
             if (context.Get(execute) && !context.Get(evenIfMoved) && plan.Offsets.Warnings.Contains(new PlanWarning.MovedSinceChange()))
                 throw new LogctlException(
-                    $"The group has moved since its last known reset, of {TimeText.ToIso(plan.Change.TimeMs)}, so that may not be "
-                        + "the one you mean. See: logctl offsets history. To take it back all the same, add --even-if-moved."
+                    $"The group has moved since its last known reset at {TimeText.ToIso(plan.Change.TimeMs)}, so that may be the "
+                        + "wrong reset. See: logctl offsets history. To undo it anyway, add --even-if-moved."
                 );
             if (context.Get(execute))
                 await undo.ApplyAsync(plan);

@@ -14,14 +14,14 @@ internal static class OffsetsLagCommand
         var total = new Option<bool>("--total")
         {
             Description =
-                "One row for each group: the total lag in records, and the highest in seconds. "
+                "Show one row per group: the total lag in records, and the highest in seconds. "
                 + "Partitions without a commit have their own columns.",
         };
         var topics = TopicSelection.Option();
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "lag",
-            "Shows the lag of groups, worst first: the number of unread records, and the time since the first of them was written.",
+            "Show consumer lag, highest first: the number of unread records, and the age of the oldest.",
             "logctl offsets lag billing",
             "logctl offsets lag --total --watch 5",
             "logctl offsets lag --topic orders -o jsonl"

@@ -13,10 +13,10 @@ internal static class OffsetsPeekCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var (name, topics, print) = (GroupArgument.One(), TopicSelection.Option(), new PrintOptions(RecordFormat.Table));
-        var count = CountOption.Create("N records of each partition.", 1);
+        var count = CountOption.Create("Print N records per partition.", 1);
         var command = new LogctlCommand(
             "peek",
-            "Prints the records that a group reads next. To skip one: logctl offsets skip.",
+            "Print the records that a group reads next. To skip one: logctl offsets skip.",
             "logctl offsets peek billing",
             "logctl offsets peek billing --topic orders:0 --count 5 --hex"
         )
@@ -54,16 +54,16 @@ internal static class OffsetsSkipCommand
         var deadLetters = Parameter.WithValue<string?>(
             "--dead-letter",
             "TOPIC",
-            "Copies the record to this topic first, for logctl deadletters."
+            "Copy the record to this topic first, for logctl deadletters."
         );
         var offset = Parameter.WithValue<long?>(
             "--offset",
             "N",
-            "The record to end in a queue. Default: the one that has failed most often."
+            "For a queue, the offset to skip. Default: the record with the most failed deliveries."
         );
         return new LogctlCommand(
             "skip",
-            "Moves a group that is stopped or held past its next record.",
+            "Skip the next record of a stopped or paused group, such as a poison message.",
             "logctl offsets skip billing orders:0",
             "logctl offsets skip billing orders:0 --dead-letter dlq.orders --execute"
         )
@@ -77,7 +77,7 @@ internal static class OffsetsSkipCommand
         {
             var selected = await context.Queues.SelectAsync(TopicSelection.Parse([context.Get(partition)]));
             if ((await TopicSelection.ResolveAsync(context.Admin, selected)).ToList() is not [var id])
-                throw new WrongCommandLineException($"{context.Get(partition)}: name one partition, such as orders:0.");
+                throw new WrongCommandLineException($"{context.Get(partition)}: specify one partition, such as orders:0.");
             var group = await context.Queues.GroupAsync(context.Get(name));
             var skip = new RecordSkip(context.Admin, group);
             var plan = await skip.PlanAsync(

@@ -15,13 +15,21 @@ internal static class OffsetsResetCommand
         var topics = TopicSelection.Option();
         var allTopics = new Option<bool>("--all-topics") { Description = "Every partition with a committed offset." };
         var to = Parameter.WithValue<string?>("--to", "WHERE", $"The new position: {PositionText.Help}.");
-        var key = Parameter.WithValue<string?>("--to-key", "KEY", "The first record with this key. Other partitions stay as they are.");
-        var shift = Parameter.WithValue<long?>("--shift", "N", "Moves by N records, backwards if negative, within the limits of the log.");
-        var file = Parameter.WithValue<string?>("--file", "FILE", "A file that offsets export wrote.");
+        var key = Parameter.WithValue<string?>(
+            "--to-key",
+            "KEY",
+            "Reset to the first record with this key. Other partitions are unchanged."
+        );
+        var shift = Parameter.WithValue<long?>(
+            "--shift",
+            "N",
+            "Shift by N records (backwards if negative), within the log's offset range."
+        );
+        var file = Parameter.WithValue<string?>("--file", "FILE", "A file created by offsets export.");
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "reset",
-            "Moves the committed offsets of a group that is stopped or held. Without --execute it only shows the difference.",
+            "Reset the committed offsets of a stopped or paused group, to replay or skip records.",
             "logctl offsets reset billing --topic orders --to earliest",
             "logctl offsets reset billing --all-topics --to 2026-01-31T12:00:00Z --execute",
             "logctl offsets reset billing --topic orders:0,1 --to 2h",
@@ -47,7 +55,7 @@ internal static class OffsetsResetCommand
             var selected = TopicSelection.Parse(context.Get(topics) ?? []);
             var hasSelection = selected.Count > 0 || context.Get(allTopics);
             if (hasSelection && context.Get(file) is not null)
-                throw new WrongCommandLineException("The --file has the partitions: omit --topic and --all-topics.");
+                throw new WrongCommandLineException("--file already specifies the partitions: omit --topic and --all-topics.");
             if ((!hasSelection && context.Get(file) is null) || (selected.Count > 0 && context.Get(allTopics)))
                 throw new WrongCommandLineException("Specify the partitions: --topic orders, --topic orders:0,1 or --all-topics.");
             if (position is OffsetPosition.Since since)

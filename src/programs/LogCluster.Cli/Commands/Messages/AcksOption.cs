@@ -43,7 +43,7 @@ internal static class CodecOption
     {
         var option = new Option<CompressionCodec>("--codec", "-z")
         {
-            Description = "The compression of record batches.",
+            Description = "Compression codec for record batches.",
             HelpName = Names,
             CustomParser = result =>
             {

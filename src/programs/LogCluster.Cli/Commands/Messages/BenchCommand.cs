@@ -13,7 +13,7 @@ internal static class BenchCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "bench",
-            "Measures how fast the cluster writes and reads records.",
+            "Benchmark produce and consume throughput.",
             "logctl bench produce orders --records 1000000",
             "logctl bench consume orders"
         )
@@ -34,12 +34,12 @@ internal static class BenchProduceCommand
     {
         var topic = new Argument<string>("topic") { Description = "The topic to write to, which must exist." };
         var records = Parameter.WithValue<long>("--records", "N", "Number of records.").ByDefault(100_000);
-        var size = Parameter.WithValue<int>("--size", "BYTES", "Bytes of each value.").ByDefault(1_000);
+        var size = Parameter.WithValue<int>("--size", "BYTES", "Value size in bytes.").ByDefault(1_000);
         var codec = CodecOption.Create();
         var acks = AcksOption.Create();
         return new LogctlCommand(
             "produce",
-            "Writes random records and shows the rate.",
+            "Produce random records, and report the throughput.",
             "logctl bench produce load --records 1000000 --size 100 --codec lz4"
         )
         {
@@ -84,8 +84,8 @@ internal static class BenchConsumeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The topic to read." };
-        var records = Parameter.WithValue<long?>("--records", "N", "The most records to read.");
-        return new LogctlCommand("consume", "Reads records and shows the rate.", "logctl bench consume load --records 1000000")
+        var records = Parameter.WithValue<long?>("--records", "N", "Maximum number of records to read.");
+        return new LogctlCommand("consume", "Consume records, and report the throughput.", "logctl bench consume load --records 1000000")
         {
             topic,
             records,

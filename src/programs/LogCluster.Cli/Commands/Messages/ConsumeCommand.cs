@@ -19,7 +19,7 @@ internal static class ConsumeCommand
         var options = new ConsumeOptions();
         var command = new LogctlCommand(
             "consume",
-            "Prints records.",
+            "Read records from topics, and print them.",
             "logctl consume orders",
             "logctl consume orders --from 2h --to 1h --output jsonl",
             "logctl consume orders --partition 0 --from -10 --follow --keys",
@@ -157,25 +157,25 @@ internal sealed class ConsumeOptions
         Parameter.WithValue<string?>(
             "--from",
             "WHERE",
-            $"Where to start: {PositionText.Help}. Default: earliest, or the committed offset of the --group."
+            $"Start position: {PositionText.Help}. Default: earliest, or the committed offset of the --group."
         );
 
     public Option<string?> To { get; } =
         Parameter.WithValue<string?>(
             "--to",
             "WHERE",
-            "Where to stop, exclusive, in the same form as --from. Default: the current end of the log."
+            "End position (exclusive), in the same format as --from. Default: the current end of the log."
         );
 
-    public Option<long?> Count { get; } = Parameter.WithValue<long?>("--count", "N", "Stops after N records.", "-n");
+    public Option<long?> Count { get; } = Parameter.WithValue<long?>("--count", "N", "Stop after N records.", "-n");
 
-    public Option<bool> Follow { get; } = new("--follow") { Description = "Waits for new records until Ctrl-C." };
+    public Option<bool> Follow { get; } = new("--follow") { Description = "Wait for new records until Ctrl-C." };
 
     public Option<string?> Group { get; } =
         Parameter.WithValue<string?>(
             "--group",
             "NAME",
-            "Reads as a member of this group and commits the offsets of printed records.",
+            "Consume as a member of this group, and commit the offsets of printed records.",
             "-g"
         );
 
@@ -183,16 +183,16 @@ internal sealed class ConsumeOptions
         Parameter.WithValue<string?>(
             "--share-group",
             "NAME",
-            "Takes records from the queue of this share group. A group without members begins a new topic at --from."
+            "Consume as a member of this share group. An empty group starts a new topic at --from."
         );
 
     public Option<string?> Ack { get; } =
         new Option<string?>("--ack")
         {
-            Description = "How the --share-group acknowledges printed records. Default: accept. A release costs them one attempt.",
+            Description = "How the --share-group acknowledges printed records. Default: accept. A release counts as a delivery attempt.",
         }.AcceptOnlyFromAmong("accept", "release", "reject");
 
-    public Option<bool> Committed { get; } = new("--committed") { Description = "Omits records of aborted and open transactions." };
+    public Option<bool> Committed { get; } = new("--committed") { Description = "Omit records of aborted and open transactions." };
 
     public PrintOptions Print { get; } = new(RecordFormat.Text);
 

@@ -9,12 +9,13 @@ internal sealed class PrintOptions(RecordFormat byDefault)
 {
     private const string FormatNames = "text|raw|json|jsonl|csv|table";
 
-    private Option<bool> Keys { get; } = new("--keys") { Description = "In text, prints the key and a tab before the value." };
+    private Option<bool> Keys { get; } = new("--keys") { Description = "In text, print the key and a tab before the value." };
 
     private Option<bool> Strings { get; } =
-        new("--strings") { Description = "In JSON, prints all keys and values as text, with replacement characters for other bytes." };
+        new("--strings") { Description = "In JSON, print all keys and values as text, with replacement characters for other bytes." };
 
-    private Option<bool> Base64 { get; } = new("--base64") { Description = "In JSON, prints every key and value in base64, also text." };
+    private Option<bool> Base64 { get; } =
+        new("--base64") { Description = "In JSON, print all keys and values in base64, including text." };
 
     private Option<string?> Format { get; } =
         Parameter.WithValue<string?>(
@@ -24,9 +25,10 @@ internal sealed class PrintOptions(RecordFormat byDefault)
             "-f"
         );
 
-    private Option<bool> Hex { get; } = new("--hex") { Description = "Prints keys, values and the values of headers in hex." };
+    private Option<bool> Hex { get; } = new("--hex") { Description = "Print keys, values and header values in hex." };
 
-    private Option<bool> NoDecode { get; } = new("--no-decode") { Description = "Prints the bytes of keys and values that have a schema." };
+    private Option<bool> NoDecode { get; } =
+        new("--no-decode") { Description = "Print raw bytes instead of decoding keys and values with their schemas." };
 
     public void AddTo(Command command)
     {

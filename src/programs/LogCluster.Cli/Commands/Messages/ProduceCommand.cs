@@ -20,7 +20,7 @@ internal static class ProduceCommand
         var options = new ProduceOptions();
         var command = new LogctlCommand(
             "produce",
-            "Writes one record for each line.",
+            "Write records to a topic, one per input line.",
             "echo hello | logctl produce greetings",
             "logctl produce orders --key-separator : --header source=import --codec zstd --file orders.txt",
             "logctl produce images --whole --file a.png --file b.png --report"
@@ -49,7 +49,7 @@ internal static class ProduceCommand
             var exchanges = await new ExchangeClient(context.Admin).FindAsync([topic.Name, ExchangeClient.DelaysOf(topic.Name)]);
             topic = exchanges.FirstOrDefault()?.Topic
                 ?? throw new LogctlException(
-                    $"Topic {topic.Name} has no exchange for delays. To create it: logctl exchanges create --for {topic.Name}"
+                    $"Topic {topic.Name} has no delay exchange. To create it: logctl exchanges create --for {topic.Name}"
                 );
         }
 
@@ -107,7 +107,7 @@ internal static class ProduceCommand
                 catch (SchemaException e)
                 {
                     await producer.FlushAsync();
-                    throw new LogctlException($"{LineOf(file, number)} does not fit its schema. {e.Message} {WrittenBefore(written)}");
+                    throw new LogctlException($"{LineOf(file, number)} does not match its schema. {e.Message} {WrittenBefore(written)}");
                 }
                 catch (AdminException e) when (e.Fault == AdminFault.KeyPartitionUnknown)
                 {
@@ -188,7 +188,7 @@ internal sealed class ProduceOptions
     public Argument<string> Topic { get; } = new("topic") { Description = "The topic to write to, which must exist." };
 
     public Option<string[]> Files { get; } =
-        Parameter.Repeatable("--file", "FILE", "Reads lines from the file instead of stdin; repeatable.");
+        Parameter.Repeatable("--file", "FILE", "Read lines from the file instead of stdin; repeatable.");
 
     public Option<string?> Format { get; } =
         new Option<string?>("--format")
@@ -196,52 +196,54 @@ internal sealed class ProduceOptions
             Description = "With jsonl each line has the key, value, headers and timestamp of a record, as consume -o jsonl prints them.",
         }.AcceptOnlyFromAmong("text", "jsonl");
 
-    public Option<bool> Base64 { get; } = new("--base64") { Description = "In jsonl, reads every key and value as base64." };
+    public Option<bool> Base64 { get; } = new("--base64") { Description = "In jsonl, read every key and value as base64." };
 
     public Option<string?> Delay { get; } =
         Parameter.WithValue<string?>(
             "--delay",
             "DURATION",
-            "Delivers the records after this time (90s, 30m), through the exchange of the topic."
+            "Delay delivery by this duration (90s, 30m), using the topic's delay exchange."
         );
 
     public Option<string?> ValueSchema { get; } =
         Parameter.WithValue<string?>(
             "--value-schema",
             "latest|SUBJECT|ID",
-            "Reads each value as JSON, and encodes it with this schema. Append #NAME for another Protobuf message than the first."
+            "Parse each value as JSON, and encode it with this schema. Append #NAME to select a Protobuf message other than the first."
         );
 
-    public Option<string?> KeySchema { get; } = Parameter.WithValue<string?>("--key-schema", "latest|SUBJECT|ID", "The same for keys.");
+    public Option<string?> KeySchema { get; } =
+        Parameter.WithValue<string?>("--key-schema", "latest|SUBJECT|ID", "Parse each key as JSON, and encode it with this schema.");
 
-    public Option<bool> Whole { get; } = new("--whole") { Description = "Writes each file (or all of stdin) as one record." };
+    public Option<bool> Whole { get; } = new("--whole") { Description = "Write each file (or all of stdin) as one record." };
 
     public Option<string?> KeySeparator { get; } =
         Parameter.WithValue<string?>(
             "--key-separator",
             "TEXT",
-            "Separates key and value in a line; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
+            "The separator between key and value; \\t, \\n, \\0, \\xHH and \\\\ are supported. Without it records have no key.",
             "-K"
         );
 
     public Option<bool> KeyOptional { get; } =
-        new("--key-optional") { Description = "Writes lines without the --key-separator as values without a key." };
+        new("--key-optional") { Description = "Write lines without the --key-separator as values without a key." };
 
     public Option<string?> Key { get; } = Parameter.WithValue<string?>("--key", "TEXT", "The key of every record.");
 
     public Option<string[]> Headers { get; } = NamedValues.Option("--header", "A header for every record; repeatable.");
 
     public Option<string?> NullText { get; } =
-        Parameter.WithValue<string?>("--null", "TEXT", "Writes a key or value with exactly this text as null: a tombstone.");
+        Parameter.WithValue<string?>("--null", "TEXT", "Write a key or value with exactly this text as null: a tombstone.");
 
     public Option<int?> Partition { get; } =
-        Parameter.WithValue<int?>("--partition", "N", "The partition. Default: chosen by the key, or in turn.", "-p");
+        Parameter.WithValue<int?>("--partition", "N", "The target partition. Default: by key hash, or round-robin without a key.", "-p");
 
     public Option<string?> Partitioner { get; } =
         new Option<string?>("--partitioner")
         {
             Description =
-                "Places keys like Java (murmur2) or librdkafka (crc32). Default: murmur2, but a compacted topic is read to find them.",
+                "Partition keys like Java (murmur2) or librdkafka (crc32). Default: murmur2; "
+                + "a compacted topic is searched for each key's partition.",
         }.AcceptOnlyFromAmong("murmur2", "crc32");
 
     public Option<string?> Timestamp { get; } =
@@ -251,7 +253,7 @@ internal sealed class ProduceOptions
 
     public Option<short?> Acks { get; } = AcksOption.Create();
 
-    public Option<bool> Report { get; } = new("--report") { Description = "Prints the offsets of the records at the end." };
+    public Option<bool> Report { get; } = new("--report") { Description = "Print the offsets of the records at the end." };
 
     public void AddTo(Command command)
     {

@@ -41,19 +41,20 @@ internal static class QueueReader
             CommandContext.Errors.WriteLine("No records.");
         else if (verdict == AcknowledgeType.Release)
             CommandContext.Errors.WriteLine(
-                $"Warning: this cost {(printed == 1 ? "the record" : $"each of the {printed} records")} an attempt. "
-                    + "After share.delivery.count.limit attempts, by default 5, "
-                    + "no worker gets a record any more. To only look, omit --share-group."
+                $"Warning: this cost {(printed == 1 ? "the record" : $"each of the {printed} records")} a delivery attempt. After "
+                    + "share.delivery.count.limit attempts (default 5), a record is no longer delivered. To browse without consuming, "
+                    + "omit --share-group."
             );
         else if (!context.IsGiven(options.Ack))
             CommandContext.Errors.WriteLine(
-                $"Accepted {Plural.Of(printed, "record")}, which no worker will get. To only look, omit --share-group."
+                $"Accepted {Plural.Of(printed, "record")}, which no other consumer will receive. To browse without consuming, omit "
+                    + "--share-group."
             );
     }
 
     private static async Task AcknowledgeAsync(ShareConsumer consumer, AcknowledgeType verdict)
     {
         if (!await consumer.TryAcknowledgeAsync(verdict))
-            CommandContext.Errors.WriteLine("The leader did not confirm the last records, so they may come again.");
+            CommandContext.Errors.WriteLine("The leader did not confirm the last acknowledgements, so those records may be redelivered.");
     }
 }

@@ -34,7 +34,7 @@ internal sealed record RecordLayout(
         if (isJson && Array.Find<Option>([options.KeySeparator, options.Whole, options.NullText], context.IsGiven) is { } other)
             throw new WrongCommandLineException($"With --format jsonl each line has its key and its value: omit {other.Name}.");
         if (!isJson && context.Get(options.Base64))
-            throw new WrongCommandLineException("--base64 needs --format jsonl.");
+            throw new WrongCommandLineException("--base64 requires --format jsonl.");
         var bytes = context.Get(options.Base64) ? BytesInJson.Base64 : BytesInJson.TextIfPossible;
         long? timestampMs = null;
         if (context.Get(options.Timestamp) is { } text)

@@ -15,7 +15,7 @@ internal sealed class SearchCommand
     private readonly Option<string?> _key = Parameter.WithValue<string?>(
         "--key",
         "TEXT",
-        "The whole key. Reads only the partitions in which Java and librdkafka put it.",
+        "The exact key. Searches only the partitions that the Java and librdkafka partitioners select.",
         "-k"
     );
     private readonly Option<string?> _id = Parameter.WithValue<string?>(
@@ -26,7 +26,7 @@ internal sealed class SearchCommand
     private readonly Option<string?> _text = Parameter.WithValue<string?>(
         "--text",
         "TEXT",
-        "A part of the key, the value or a header, in the same case."
+        "A case-sensitive substring of the key, the value or a header."
     );
     private readonly Option<string[]> _headers = NamedValues.Option("--header", "A header with this value; repeatable.");
     private readonly Option<string[]> _fields = NamedValues.Option(
@@ -35,9 +35,9 @@ internal sealed class SearchCommand
     );
     private readonly Option<bool> _everywhere = new("--all-partitions")
     {
-        Description = "Looks for a --key everywhere, as after partitions were added.",
+        Description = "Search all partitions for --key, for example after partitions were added.",
     };
-    private readonly Option<int> _count = CountOption.Create("Stops after N matches.", 100);
+    private readonly Option<int> _count = CountOption.Create("Stop after N matches.", 100);
     private readonly PrintOptions _print = new(RecordFormat.Table);
 
     public static LogctlCommand Create(CommonOptions common)
@@ -45,7 +45,7 @@ internal sealed class SearchCommand
         var search = new SearchCommand();
         var command = new LogctlCommand(
             "search",
-            "Finds records by key, header, message id, text or JSON field.",
+            "Find records by key, header, message id, text or JSON field.",
             "logctl search orders --key customer-42",
             "logctl search orders --json items.sku=A7 --from 2h --to 1h",
             "logctl search orders --text timeout --count 5 --hex"
@@ -140,7 +140,7 @@ internal sealed class SearchCommand
     private RecordFilter FilterOf(CommandContext context)
     {
         if (!Array.Exists<Option>([_key, _id, _text, _headers, _fields], context.IsGiven))
-            throw new WrongCommandLineException("Say what to look for: --key, --id, --header, --text or --json.");
+            throw new WrongCommandLineException("Specify what to search for: --key, --id, --header, --text or --json.");
         return new()
         {
             Key = context.Get(_key) is { } key ? Encoding.UTF8.GetBytes(key) : null,

@@ -14,7 +14,7 @@ internal static class TraceCommand
         var address = new Argument<string>("record") { Description = "TOPIC:PARTITION:OFFSET; logctl search finds them." };
         return new LogctlCommand(
             "trace",
-            "Follows a record: its producer, the groups that have passed it, and its copies in exchanges and dead letters.",
+            "Trace a record through its producer, consumer groups, exchanges and dead-letter topics.",
             "logctl trace orders:0:42"
         )
         {

@@ -13,8 +13,7 @@ internal static class DirectoryMove
         Parameter.WithValue<string?>(
             "--log-dir",
             "ID:PATH",
-            "Moves the replicas of one broker to another of its log directories. "
-                + "Until they are there, cluster logdirs shows them in both."
+            "Move a broker's replicas to another of its log directories. During the move, cluster logdirs lists them in both."
         );
 
     public static async Task<int> RunAsync(

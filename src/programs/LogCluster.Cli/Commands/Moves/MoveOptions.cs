@@ -13,24 +13,18 @@ internal sealed class MoveOptions
     public Option<bool> Execute { get; } = ExecuteOption.Create();
 
     public Option<string?> Throttle { get; } =
-        Parameter.WithValue<string?>(
-            "--throttle",
-            "SIZE",
-            "The most bytes that a broker sends or receives for the moves each second (50MB)."
-        );
+        Parameter.WithValue<string?>("--throttle", "SIZE", "Replication throttle per broker, in bytes/s (50MB).");
 
     public Option<string?> Wait { get; } =
         new("--wait")
         {
-            Description =
-                "How long the moves may take (90s, 2h). "
-                + "Without a duration the command waits until they are complete, as it does without this option.",
+            Description = "Maximum time to wait for the reassignments (90s, 2h). Default: until they complete.",
             HelpName = "DURATION",
             Arity = ArgumentArity.ZeroOrOne,
         };
 
     public Option<bool> Partitions { get; } =
-        new("--partitions") { Description = "One row for each partition that moves, instead of each broker." };
+        new("--partitions") { Description = "Show one row per partition that moves, instead of each broker." };
 
     public void AddTo(Command command)
     {
@@ -126,7 +120,7 @@ internal sealed record MoveSettings(bool Execute, long? BytesPerSecond, TimeSpan
         var (layout, underWay) = await LayoutReader.ReadAsync(context.Admin);
         await throttle.ReplaceLimitsAsync(underWay, underWay.Where(isResumed));
         if (throttle.HasLiftedLimits)
-            CommandContext.Errors.WriteLine("The moves of the earlier run now go on at full speed, because this run has no --throttle.");
+            CommandContext.Errors.WriteLine("The earlier reassignments now continue at full speed, because this run has no --throttle.");
         while (true)
         {
             var moves = plan(layout);

@@ -15,7 +15,7 @@ internal static class PartitionsCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "partitions",
-            "Elects leaders, and moves replicas to other brokers.",
+            "Elect partition leaders, and reassign replicas to other brokers.",
             "logctl partitions elect-leader",
             "logctl partitions move orders:0 --to 2,3,1 --execute"
         )
@@ -45,12 +45,12 @@ internal static class PartitionsElectCommand
         var all = new Option<bool>("--all") { Description = "All partitions. With --unclean: all that have no leader." };
         var unclean = new Option<bool>("--unclean")
         {
-            Description = "Elects a replica that is out of sync where no other is left. Records that it lacks are lost.",
+            Description = "Elect an out-of-sync replica if no other is available (unclean election). Records that it lacks are lost.",
         };
-        var execute = new Option<bool>("--execute") { Description = "Needed for --unclean, because records may be lost." };
+        var execute = new Option<bool>("--execute") { Description = "Required with --unclean, because records may be lost." };
         return new LogctlCommand(
             "elect-leader",
-            "Elects the preferred leader, the first replica, of these partitions or of all.",
+            "Elect the preferred leader (the first replica) of the specified partitions, or of all partitions.",
             "logctl partitions elect-leader",
             "logctl partitions elect-leader orders:0,1",
             "logctl partitions elect-leader orders:0 --unclean --execute",
@@ -64,9 +64,9 @@ internal static class PartitionsElectCommand
         }.WithChange(common, async context =>
         {
             if (context.Get(all) && context.Get(names).Length > 0)
-                throw new WrongCommandLineException("Name the partitions or use --all, but not both.");
+                throw new WrongCommandLineException("Specify the partitions or use --all, but not both.");
             if (context.Get(unclean) && context.Get(names).Length == 0 && !context.Get(all))
-                throw new WrongCommandLineException("--unclean may lose records: name the partitions, or use --all.");
+                throw new WrongCommandLineException("--unclean may lose records: specify the partitions, or use --all.");
 
             var selected =
                 context.Get(names).Length == 0
@@ -93,7 +93,7 @@ internal static class PartitionsElectCommand
     private static async Task PreviewAsync(CommandContext context, SortedSet<TopicPartition>? selected, bool isUnclean)
     {
         var places = (await context.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places);
-        using var rows = context.List("No partition needs an election.", "topic", "partition", "result");
+        using var rows = context.List("No partition requires an election.", "topic", "partition", "result");
         foreach (var (id, info) in places.Where(place => selected?.Contains(place.Id) != false))
         {
             var preferred = info.Replicas[0];
@@ -146,12 +146,14 @@ internal static class PartitionsMoveCommand
         var directory = DirectoryMove.CreateOption();
         var cancel = new Option<bool>("--cancel")
         {
-            Description = "Stops the moves that are under way, and keeps the old replicas. The throttle ends with the last one.",
+            Description =
+                "Cancel ongoing reassignments, and keep the original replicas. Cancelling the last reassignment removes the throttle.",
         };
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "move",
-            "Moves partitions to other brokers. The move goes on after the command; see partitions moves.",
+            "Reassign partitions to other brokers, or change their replication factor. The reassignment runs in the background; "
+                + "see partitions moves.",
             "logctl partitions move orders:0 --to 2,3,1",
             "logctl partitions move orders --to 4,5 --execute",
             "logctl partitions move orders --log-dir 2:/disk2 --execute",
@@ -194,7 +196,7 @@ internal static class PartitionsMoveCommand
             if (cancelled is not null)
                 selected = [.. selected.Intersect(cancelled.Select(move => move.Partition))];
             if (selected.Count == 0)
-                throw new LogctlException("None of these partitions is moving.");
+                throw new LogctlException("None of these partitions is being reassigned.");
             var metadata = await context.Cluster.DescribeAsync(
                 selected.Select(partition => partition.Topic).Distinct(StringComparer.Ordinal)
             );
@@ -247,15 +249,22 @@ internal static class PartitionsMovesCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var watch = WatchOption.Create();
-        return new LogctlCommand("moves", "Lists the moves that are under way.", "logctl partitions moves --watch") { watch }.WithAction(
+        return new LogctlCommand("moves", "List ongoing partition reassignments.", "logctl partitions moves --watch") { watch }.WithAction(
             common,
             context => WatchOption.RunAsync(context, watch, async () =>
                 {
                     // A display does not wait for controllers that may never come back.
                     if (!await context.Cluster.HasControllerAsync())
-                        throw new LogctlException("The controllers have no majority, so no move goes on. See: logctl health");
+                        throw new LogctlException("The controllers have no majority, so reassignments are stalled. See: logctl health");
                     var moves = await context.Admin.Reassignments.ListAsync();
-                    using var rows = context.List("No moves are under way.", "topic", "partition", "replicas", "adding", "removing");
+                    using var rows = context.List(
+                        "No reassignments are in progress.",
+                        "topic",
+                        "partition",
+                        "replicas",
+                        "adding",
+                        "removing"
+                    );
                     foreach (var move in moves)
                         rows.Write(move.Partition.Topic, move.Partition.Partition, move.Replicas, move.Adding, move.Removing);
                 })

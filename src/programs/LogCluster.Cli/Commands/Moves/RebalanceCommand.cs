@@ -15,8 +15,8 @@ internal static class RebalanceCommand
         var options = new MoveOptions();
         var command = new LogctlCommand(
             "rebalance",
-            "Evens out replicas, leaders and bytes over the brokers with as few moves as possible. "
-                + "If interrupted, run it again: it goes on.",
+            "Balance replicas, leaders and disk usage across brokers. It moves as few replicas as possible. "
+                + "If interrupted, rerun it to resume.",
             "logctl rebalance",
             "logctl rebalance --dry-run --partitions",
             "logctl rebalance --execute --throttle 50MB"

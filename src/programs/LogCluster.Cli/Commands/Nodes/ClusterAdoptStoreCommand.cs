@@ -13,7 +13,7 @@ internal static class ClusterAdoptStoreCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "adopt-store",
-            "Adopts a broker's object store for tiered storage, even if segments are missing from it.",
+            "Adopt a broker's object store for tiered storage, even if segments are missing from it.",
             "logctl cluster adopt-store 1",
             "logctl cluster adopt-store 1 --execute"
         )

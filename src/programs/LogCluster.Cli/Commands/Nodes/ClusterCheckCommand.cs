@@ -9,10 +9,10 @@ internal static class ClusterCheckCommand
 {
     public static LogctlCommand Create(CommonOptions common)
     {
-        var skip = Parameter.Repeatable("--skip", "POINT,...", "Leaves out points whose risk you accept.");
+        var skip = Parameter.Repeatable("--skip", "POINT,...", "Skip checks whose risk you accept.");
         return new LogctlCommand(
             "check",
-            "Checks whether the cluster is ready for production, and says how to fix each point. The exit code is 1 for a problem.",
+            "Check production readiness, and show how to fix each finding. Exits with 1 if a check fails.",
             "logctl cluster check",
             "logctl cluster check --skip tls,racks -o json"
         )
@@ -30,7 +30,7 @@ internal static class ClusterCheckCommand
         var all = Enum.GetValues<ChecklistItem>();
         var names = Array.ConvertAll(all, ChecklistText.NameOf);
         return skipped.Except(names, StringComparer.Ordinal).FirstOrDefault() is { } unknown
-            ? throw new WrongCommandLineException($"--skip {unknown}: the points are {string.Join(", ", names)}.")
+            ? throw new WrongCommandLineException($"--skip {unknown}: valid checks are {string.Join(", ", names)}.")
             : [.. all.ExceptBy(skipped, ChecklistText.NameOf, StringComparer.Ordinal)];
     }
 

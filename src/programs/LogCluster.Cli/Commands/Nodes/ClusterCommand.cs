@@ -13,7 +13,7 @@ internal static class ClusterCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "cluster",
-            "Describes and checks the cluster and its disks, prepares nodes to leave, and ends an upgrade.",
+            "Inspect the cluster, decommission nodes, and finalize upgrades.",
             "logctl cluster describe",
             "logctl cluster logdirs",
             "logctl cluster drain 4 --execute"
@@ -41,12 +41,12 @@ internal static class ClusterDescribeCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var features = new Option<bool>("--features") { Description = "Shows the feature levels of the cluster instead." };
-        var apis = new Option<bool>("--apis") { Description = "Shows the API versions of each broker instead." };
+        var features = new Option<bool>("--features") { Description = "Show the feature levels of the cluster instead." };
+        var apis = new Option<bool>("--apis") { Description = "Show the API versions of each broker instead." };
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "describe",
-            "Describes the cluster, its brokers, and what they support.",
+            "Describe the cluster, its brokers and their supported features.",
             "logctl cluster describe",
             "logctl cluster describe --features",
             "logctl cluster describe --apis -o csv"

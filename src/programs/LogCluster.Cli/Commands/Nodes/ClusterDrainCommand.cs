@@ -19,7 +19,7 @@ internal static class ClusterDrainCommand
         var options = new MoveOptions();
         var command = new LogctlCommand(
             "drain",
-            "Moves all partitions off these nodes, so that they can be stopped for good. If interrupted, run it again: it goes on.",
+            "Move all partitions off these nodes to decommission them. If interrupted, rerun it to resume.",
             "logctl cluster drain 4 5",
             "logctl cluster drain 4 5 --execute --throttle 50MB",
             "logctl cluster drain 4- --execute --wait 2h"

@@ -21,7 +21,7 @@ internal static class ClusterFinalizeCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "finalize",
-            "Raises the feature levels to what all nodes support. Afterwards an upgrade cannot be rolled back.",
+            "Finalize a rolling upgrade by raising the feature levels to the highest that all nodes support. This prevents a rollback.",
             "logctl cluster finalize",
             "logctl cluster finalize --execute"
         )

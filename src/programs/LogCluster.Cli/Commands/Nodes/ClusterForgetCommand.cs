@@ -23,7 +23,7 @@ internal static class ClusterForgetCommand
         var nodes = new NodeSelection("The ids of the stopped nodes.");
         var command = new LogctlCommand(
             "forget",
-            "Removes stopped nodes from the cluster. Waits until --timeout for their stop, and refuses if they have partitions.",
+            "Remove stopped nodes from the cluster. It waits up to --timeout for them to stop, and fails if they still host replicas.",
             "logctl cluster forget 4 5",
             "logctl cluster forget 4- --timeout 5m"
         );

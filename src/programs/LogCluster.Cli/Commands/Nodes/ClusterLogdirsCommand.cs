@@ -18,14 +18,14 @@ internal static class ClusterLogdirsCommand
 
     public static LogctlCommand Create(CommonOptions common)
     {
-        var byTopic = new Option<bool>("--topics") { Description = "One row for each topic in a directory, the largest first." };
+        var byTopic = new Option<bool>("--topics") { Description = "Show one row per topic in a directory, the largest first." };
         var byPartition = new Option<bool>("--partitions")
         {
-            Description = "One row for each partition in a directory, the largest first.",
+            Description = "Show one row per partition in a directory, the largest first.",
         };
         return new LogctlCommand(
             "logdirs",
-            "Shows the log directories of all brokers, and what fills them.",
+            "Show the disk usage of each broker's log directories.",
             "logctl cluster logdirs",
             "logctl cluster logdirs --topics",
             "logctl cluster logdirs --partitions -o csv"

@@ -16,7 +16,7 @@ internal sealed class NodeSelection
     private readonly Argument<string[]> _nodes;
     private readonly Option<bool> _ifRunning = new("--if-running")
     {
-        Description = "Succeeds and changes nothing if the cluster is stopped: nothing listens at its addresses until --timeout.",
+        Description = "Succeed without changes if the cluster is stopped, meaning that nothing listens at its addresses within --timeout.",
     };
 
     public NodeSelection(string description) =>

@@ -11,7 +11,7 @@ namespace LogCluster.Cli.Commands.Nodes;
 internal static class QuorumCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("quorum", "Administers the quorum of controllers.", "logctl quorum describe")
+        new("quorum", "Manage the controller quorum (KRaft).", "logctl quorum describe")
         {
             QuorumDescribeCommand.Create(common),
             QuorumAddCommand.Create(common),
@@ -41,7 +41,7 @@ internal static class QuorumDescribeCommand
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "describe",
-            "Describes the replicas of the metadata log: their roles and offsets.",
+            "Show the role and offset of each metadata log replica.",
             "logctl quorum describe",
             "logctl quorum describe --watch 1",
             "logctl quorum describe -o json"
@@ -118,12 +118,12 @@ internal static class QuorumAddCommand
         var directory = QuorumDirectory.CreateArgument();
         var endpoints = new Argument<string[]>("endpoint")
         {
-            Description = "Its address for other controllers, as LISTENER://HOST:PORT.",
+            Description = "The controller's endpoint, as LISTENER://HOST:PORT.",
             Arity = ArgumentArity.OneOrMore,
         };
         return new LogctlCommand(
             "add",
-            "Makes a controller that follows the metadata log a voter.",
+            "Promote an observer controller to a voter.",
             "logctl quorum add 4 3Db5QLSqSZieL3rJBUUegA CONTROLLER://node4:9093"
         )
         {
@@ -175,7 +175,7 @@ internal static class QuorumRemoveCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "remove",
-            "Removes a voter from the quorum.",
+            "Remove a voter from the quorum.",
             "logctl quorum remove 4 3Db5QLSqSZieL3rJBUUegA",
             "logctl quorum remove 4 3Db5QLSqSZieL3rJBUUegA --execute"
         )
@@ -209,8 +209,8 @@ internal static class QuorumRemoveCommand
                 rows.Write(request.VoterId, request.VoterDirectoryId.ToString(), ExecuteOption.Action(context, execute, "remove"));
             if (quorum.SecondsSinceFetch(request.VoterId) < NodeChecks.SilenceSecondsMax)
                 CommandContext.Errors.WriteLine(
-                    $"Warning: controller {request.VoterId} still runs. With controller.quorum.auto.join.enable=true it becomes "
-                        + "a voter again at its next start, and on Apache Kafka at once. Stop it, or turn that setting off."
+                    $"Warning: controller {request.VoterId} is still running. With controller.quorum.auto.join.enable=true it "
+                        + "becomes a voter again at its next start, and on Apache Kafka immediately. Stop it, or disable that setting."
                 );
             ExecuteOption.Remind(context, execute);
         });
@@ -221,7 +221,7 @@ internal static class QuorumRemoveCommand
 internal static class QuorumDirectory
 {
     public static Argument<string> CreateArgument() =>
-        new("directory") { Description = "The id of its directory, from its meta.properties." };
+        new("directory") { Description = "The controller's directory id, from its meta.properties." };
 
     public static Uuid Parse(string text) =>
         Uuid.TryParse(text, out var id)

@@ -35,7 +35,7 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
     {
         var command = new LogctlCommand(
             "amqp",
-            "Manages virtual hosts, RabbitMQ users and permissions, AMQP exchanges, bindings and policies.",
+            "Manage RabbitMQ virtual hosts, users, permissions, exchanges, bindings and policies.",
             "logctl amqp vhosts set shop",
             "logctl amqp permissions list"
         );
@@ -71,12 +71,11 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
                 .ToDictionary(input => input.Name, input => input.Read(context)!, StringComparer.Ordinal);
     }
 
-    private LogctlCommand CreateGroup() =>
-        new(kind.Id, $"Lists, sets and deletes {kind.Plural}.", $"{Path} list") { List(), Set(), Delete() };
+    private LogctlCommand CreateGroup() => new(kind.Id, $"List, set and delete {kind.Plural}.", $"{Path} list") { List(), Set(), Delete() };
 
     private LogctlCommand List()
     {
-        var command = new LogctlCommand("list", $"Lists the {kind.Plural} that you may see.", $"{Path} list");
+        var command = new LogctlCommand("list", $"List the {kind.Plural} that you have permission to see.", $"{Path} list");
         var filter = AddFields(
             command,
             kind.Fields.Where(field => field.Name == AmqpKind.HostField)
@@ -95,11 +94,11 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
     {
         var command = new LogctlCommand(
             "set",
-            $"Creates or updates one {kind.Singular}. Omitted options keep their current values.",
+            $"Create or update one {kind.Singular}. Omitted options keep their current values.",
             $"{Path} set {Examples[kind.Id].Keys}{Examples[kind.Id].Properties}"
         );
         command.Aliases.Add("create");
-        var force = new Option<bool>("--force") { Description = "Applies a change that removes settings or the last administrator." };
+        var force = new Option<bool>("--force") { Description = "Apply a change that removes settings or the last administrator." };
         command.Add(force);
         var (read, password) = (AddFields(command, Shown), kind == AmqpKind.Users ? new NewPassword() : null);
         foreach (var option in password is null ? [] : (Option[])[password.FromFile, password.Generated])
@@ -128,7 +127,7 @@ internal sealed class AmqpCommand(CommonOptions common, AmqpKind kind)
     private LogctlCommand Delete()
     {
         var execute = ExecuteOption.Create();
-        var command = new LogctlCommand("delete", $"Deletes one {kind.Singular}.", $"{Path} delete {Examples[kind.Id].Keys} --execute")
+        var command = new LogctlCommand("delete", $"Delete one {kind.Singular}.", $"{Path} delete {Examples[kind.Id].Keys} --execute")
         {
             execute,
         };

@@ -13,12 +13,7 @@ internal static class DeadLettersCommand
     private const int ShownAtOnce = 500;
 
     public static LogctlCommand Create(CommonOptions common) =>
-        new(
-            "deadletters",
-            "Counts and shows dead letters, and sends them back.",
-            "logctl deadletters list",
-            "logctl deadletters redrive dlq.orders"
-        )
+        new("deadletters", "Inspect and redrive dead letters (DLQ).", "logctl deadletters list", "logctl deadletters redrive dlq.orders")
         {
             List(common),
             Show(common),
@@ -33,7 +28,7 @@ internal static class DeadLettersCommand
         );
         var command = new LogctlCommand(
             "list",
-            "Counts dead letters by origin and reason.",
+            "Count dead letters by origin and reason.",
             "logctl deadletters list",
             "logctl deadletters list dlq.orders --from 2h"
         )
@@ -66,10 +61,10 @@ internal static class DeadLettersCommand
     private static LogctlCommand Show(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The dead-letter topic." };
-        var count = Parameter.WithValue<int>("--count", "N", "Stops after N records.", "-n").ByDefault(100);
+        var count = Parameter.WithValue<int>("--count", "N", "Stop after N records.", "-n").ByDefault(100);
         var command = new LogctlCommand(
             "show",
-            "Shows dead letters. If one only points to its record, the command reads that from its origin.",
+            "Show dead letters. If a dead letter only references its record, the record is read from the origin topic.",
             "logctl deadletters show dlq.orders --reason rejected"
         )
         {
@@ -128,11 +123,11 @@ internal static class DeadLettersCommand
     private static LogctlCommand Redrive(CommonOptions common)
     {
         var topic = new Argument<string>("topic") { Description = "The dead-letter topic." };
-        var target = Parameter.WithValue<string?>("--target", "TOPIC", "Sends the records to this topic instead of their origin.");
+        var target = Parameter.WithValue<string?>("--target", "TOPIC", "Send the records to this topic instead of their origin.");
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "redrive",
-            "Sends dead letters back with fresh attempts, each once. After an interruption, run it again.",
+            "Redrive each dead letter to its origin once, with a reset delivery count. If interrupted, rerun it to resume.",
             "logctl deadletters redrive dlq.orders",
             "logctl deadletters redrive dlq.orders --reason timeout --target orders-again --execute"
         )
@@ -150,15 +145,7 @@ internal static class DeadLettersCommand
             var plan = await redrive.PlanAsync(context.Cancellation);
             var action = ExecuteOption.Action(context, execute, "send");
             using (
-                var rows = context.List(
-                    "No dead letters are left to send back.",
-                    "origin",
-                    "group",
-                    "records",
-                    "target",
-                    "action",
-                    "reason"
-                )
+                var rows = context.List("No dead letters are left to redrive.", "origin", "group", "records", "target", "action", "reason")
             )
             {
                 foreach (var count in plan.Open)

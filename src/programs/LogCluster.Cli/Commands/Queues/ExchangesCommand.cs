@@ -16,7 +16,7 @@ internal static class ExchangesCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "exchanges",
-            "Creates and inspects exchanges, which delay, route and deduplicate records for other topics.",
+            "Manage exchanges, which delay, route and deduplicate records.",
             "logctl exchanges create --for orders",
             "logctl exchanges describe"
         )
@@ -34,22 +34,22 @@ internal static class ExchangesCommand
     private static LogctlCommand CreateOne(CommonOptions common)
     {
         var name = new Argument<string?>("exchange") { Description = "Name of the new exchange.", Arity = ArgumentArity.ZeroOrOne };
-        var delays = Parameter.WithValue<string?>("--for", "TOPIC", "Gives this topic its exchange for delays, TOPIC.delayed.");
+        var delays = Parameter.WithValue<string?>("--for", "TOPIC", "Create the delay exchange for this topic, TOPIC.delayed.");
         var type = new Option<string>("--type")
         {
-            Description = "How it chooses targets.",
+            Description = "The exchange type, which determines how records are routed.",
             DefaultValueFactory = _ => "fanout",
         }.AcceptOnlyFromAmong("direct", "fanout", "topic", "headers");
         var bindings = Parameter.WithValue<string[]>("--bind", "BINDING", $"{BindingHelp}; repeatable.");
         var partitions = Parameter.WithValue<int?>(
             "--partitions",
             "N",
-            "Number of partitions, which cannot change later. Default: that of the cluster."
+            "Number of partitions, which cannot change later. Default: the cluster default."
         );
         var config = NamedValues.Option("--config", "Another setting, such as exchange.deduplication.window.ms=10m; repeatable.");
         return new LogctlCommand(
             "create",
-            "Creates an exchange.",
+            "Create an exchange.",
             "logctl exchanges create --for orders",
             "logctl exchanges create events --type topic --bind 'orders:order.#'"
         )
@@ -87,7 +87,7 @@ internal static class ExchangesCommand
         var watch = WatchOption.Create();
         var command = new LogctlCommand(
             "describe",
-            "Shows the bindings of all exchanges, also those of AMQP, and their pending messages by state.",
+            "Show the bindings and pending message counts of exchanges, including AMQP exchanges.",
             "logctl exchanges describe"
         )
         {
@@ -145,7 +145,7 @@ internal static class ExchangesCommand
         var bindings = new Argument<string[]>("binding") { Description = $"{BindingHelp}.", Arity = ArgumentArity.OneOrMore };
         return new LogctlCommand(
             verb,
-            $"{(adds ? "Adds" : "Removes")} bindings. The change also applies to delayed messages.",
+            $"{(adds ? "Add" : "Remove")} bindings. The change also applies to delayed messages.",
             $"logctl exchanges {verb} events 'audit:#'"
         )
         {
@@ -162,10 +162,10 @@ internal static class ExchangesCommand
     {
         var name = NameArgument();
         var id = Parameter.WithValue<string?>("--id", "ID", "Only the messages with this id.");
-        var count = Parameter.WithValue<int>("--count", "N", "Lists the first N messages.", "-n").ByDefault(100);
+        var count = Parameter.WithValue<int>("--count", "N", "List the first N messages.", "-n").ByDefault(100);
         return new LogctlCommand(
             "pending",
-            "Lists the messages that an exchange has not delivered yet, the next one first.",
+            "List the pending messages of an exchange, in delivery order.",
             "logctl exchanges pending orders.delayed"
         )
         {
@@ -189,7 +189,7 @@ internal static class ExchangesCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "cancel",
-            "Cancels the delayed, repeating or prepared messages with an id.",
+            "Cancel the delayed, repeating or prepared messages with an id.",
             "logctl exchanges cancel orders.delayed order-17 --execute"
         )
         {

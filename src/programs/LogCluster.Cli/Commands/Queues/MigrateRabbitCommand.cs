@@ -14,13 +14,13 @@ internal static class MigrateRabbitCommand
     {
         var (from, to) = (new SideOptions("from", "source"), new SideOptions("to", "target"));
         var hosts = Parameter.Repeatable("--vhost", "NAME", "Only this virtual host; repeatable.");
-        var queues = Parameter.Repeatable("--queue", "NAME", "Moves only the messages of this queue; repeatable.");
-        var definitionsOnly = new Option<bool>("--definitions-only") { Description = "Moves no messages." };
-        var skips = new Option<bool>("--skip-unserved") { Description = "Goes on without the things that the target does not serve." };
+        var queues = Parameter.Repeatable("--queue", "NAME", "Migrate only the messages of this queue; repeatable.");
+        var definitionsOnly = new Option<bool>("--definitions-only") { Description = "Migrate definitions only, without messages." };
+        var skips = new Option<bool>("--skip-unserved") { Description = "Skip the resources that the target does not support." };
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "rabbitmq",
-            "Checks a running RabbitMQ, copies its definitions, and moves its waiting messages. It can be interrupted and repeated.",
+            "Check a running RabbitMQ cluster, and migrate its definitions and queued messages. If interrupted, rerun it to resume.",
             "logctl migrate rabbitmq --from amqp://admin@rabbit --to amqp://admin@logcluster",
             "logctl migrate rabbitmq --from amqp://admin@rabbit --to amqp://admin@logcluster --execute"
         )
@@ -45,7 +45,7 @@ internal static class MigrateRabbitCommand
                     SafeText.Escape($"{(remark.IsObstacle ? "Not served" : "Note")}: {remark.Subject}: {remark.Text}")
                 );
             if (plan.Remarks.Exists(remark => remark.IsObstacle) && !context.Get(skips))
-                throw new AdminException("Nothing was changed. Use --skip-unserved to move everything else.");
+                throw new AdminException("Nothing was changed. Use --skip-unserved to migrate everything else.");
             if (!context.Get(definitionsOnly))
                 await plan.CheckMoveAsync(source, target, selected, context.Cancellation);
             if (!context.Get(execute))
@@ -66,7 +66,7 @@ internal static class MigrateRabbitCommand
 
     private static List<SourceQueue> Select(MigrationPlan plan, string[] names) =>
         names.Except(plan.Queues.Select(queue => queue.Name), StringComparer.Ordinal).FirstOrDefault() is { } unknown
-            ? throw new AdminException($"The source has no queue {unknown} that can move.")
+            ? throw new AdminException($"The source has no queue {unknown} that can be migrated.")
             : plan.Queues.FindAll(queue => names is [] || names.Contains(queue.Name, StringComparer.Ordinal));
 
     private static async Task MoveAsync(
@@ -108,12 +108,12 @@ internal static class MigrateRabbitCommand
         }
         catch (RabbitMQClientException e)
         {
-            throw new AdminException($"A connection has ended, so run this again. {e.Message}");
+            throw new AdminException($"A connection was lost, so run this again to resume. {e.Message}");
         }
 
         stop.ThrowIfCancellationRequested();
         if (!isComplete)
-            throw new AdminException("The source still has messages or consumers. Run this again when its clients have moved.");
+            throw new AdminException("The source still has messages or consumers. Run this again after you migrate its clients.");
     }
 
     private sealed class SideOptions(string name, string role)
@@ -121,7 +121,7 @@ internal static class MigrateRabbitCommand
         public Option<string> Address { get; } =
             new($"--{name}")
             {
-                Description = $"The {role}, as amqp[s]://USER:PASSWORD@HOST:PORT. {VariableOf(name)} may have the password.",
+                Description = $"The {role}, as amqp[s]://USER:PASSWORD@HOST:PORT. You can pass the password in {VariableOf(name)}.",
                 HelpName = "ADDRESS",
                 Required = true,
             };
@@ -133,13 +133,13 @@ internal static class MigrateRabbitCommand
         {
             var address = Parse(context.Get(Address), Address, "amqp");
             if (address.PathAndQuery != "/" || address.UserInfo.Split(':').Length > 2)
-                throw new WrongCommandLineException($"{Address.Name}: escape the password, and name a virtual host with --vhost.");
+                throw new WrongCommandLineException($"{Address.Name}: URL-encode the password, and specify the virtual host with --vhost.");
             return new(
                 address,
                 context.Get(Api) is { } api ? Parse(api, Api, "http") : null,
                 Environment.GetEnvironmentVariable(VariableOf(name)),
                 context.Timeout,
-                $"Check the user in {Address.Name}, its rights, and its password, which {VariableOf(name)} overrides.",
+                $"Check the user in {Address.Name}, its permissions, and its password, which {VariableOf(name)} overrides.",
                 Api.Name
             );
         }

@@ -15,13 +15,18 @@ internal static class QueueChanges
     public static LogctlCommand CreateOne(CommonOptions common)
     {
         var name = new Argument<string>("queue") { Description = "Name of the new queue." };
-        var host = Parameter.WithValue<string?>("--vhost", "NAME", "Its virtual host. Default: /.");
-        var topic = Parameter.WithValue<string?>("--topic", "NAME", "Makes it a share group on this topic, which need not exist.", "-t");
+        var host = Parameter.WithValue<string?>("--vhost", "NAME", "The virtual host. Default: /.");
+        var topic = Parameter.WithValue<string?>(
+            "--topic",
+            "NAME",
+            "Create a share group on this topic, and create the topic if necessary.",
+            "-t"
+        );
         var settings = NamedValues.Option("--config", "An argument such as x-max-length=1000, or a setting of a share group; repeatable.");
-        var bindings = Parameter.Repeatable("--bind", "EXCHANGE[:KEY]", "Binds it to an exchange of AMQP; repeatable.");
+        var bindings = Parameter.Repeatable("--bind", "EXCHANGE[:KEY]", "Bind the queue to an AMQP exchange; repeatable.");
         return new LogctlCommand(
             "create",
-            "Creates a durable queue of AMQP. With --topic, or in a cluster without AMQP, it creates a share group.",
+            "Create a durable AMQP queue. With --topic, or if AMQP is disabled, create a share group instead.",
             "logctl queues create jobs --config x-dead-letter-exchange= --config x-dead-letter-routing-key=parked",
             "logctl queues create workers --topic orders --config share.delivery.count.limit=3"
         )
@@ -55,11 +60,7 @@ internal static class QueueChanges
     public static LogctlCommand Publish(CommonOptions common)
     {
         var headers = NamedValues.Option("--header", "A header for every message; repeatable.");
-        var command = new LogctlCommand(
-            "publish",
-            "Publishes one message for each line of stdin.",
-            "echo hello | logctl queues publish jobs"
-        )
+        var command = new LogctlCommand("publish", "Publish one message for each line of stdin.", "echo hello | logctl queues publish jobs")
         {
             headers,
         };
@@ -91,14 +92,28 @@ internal static class QueueChanges
 
     public static LogctlCommand Skip(CommonOptions common)
     {
-        var offset = Parameter.WithValue<long?>("--offset", "N", "The message to end. Default: the one that has failed most often.");
-        var partition = Parameter.WithValue<int?>("--partition", "N", "Its partition. Default: the one with the worst verdict.", "-p");
-        var keeper = Parameter.WithValue<string?>("--dead-letter", "QUEUE|TOPIC", "Parks the message there instead, for a later redrive.");
-        var discard = new Option<bool>("--discard") { Description = "Discards the message even if the queue has a dead-letter target." };
+        var offset = Parameter.WithValue<long?>(
+            "--offset",
+            "N",
+            "The offset of the message. Default: the message with the most failed deliveries."
+        );
+        var partition = Parameter.WithValue<int?>(
+            "--partition",
+            "N",
+            "The partition of the message. Default: the partition with the worst status.",
+            "-p"
+        );
+        var keeper = Parameter.WithValue<string?>(
+            "--dead-letter",
+            "QUEUE|TOPIC",
+            "Send the message to this queue or topic instead, for a later redrive."
+        );
+        var discard = new Option<bool>("--discard") { Description = "Discard the message even if the queue has a dead-letter target." };
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "skip",
-            "Removes one message, such as a poison message. It goes to the queue's dead-letter target, if there is one.",
+            "Remove one message, such as a poison message. "
+                + "It is dead-lettered if the queue has a dead-letter target, and discarded otherwise.",
             "logctl queues skip jobs",
             "logctl queues skip jobs --dead-letter parked --execute"
         )
@@ -112,7 +127,7 @@ internal static class QueueChanges
         return command.WithQueueChange(common, async (context, queue) =>
         {
             if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Verdict.Partitions.Count > 1)
-                throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset needs --partition.");
+                throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset requires --partition.");
             var kept = context.Get(keeper);
             if (kept is not null && context.Get(discard))
                 throw new WrongCommandLineException("Use --dead-letter or --discard, not both.");
@@ -143,7 +158,7 @@ internal static class QueueChanges
     public static LogctlCommand Purge(CommonOptions common)
     {
         var execute = ExecuteOption.Create();
-        var command = new LogctlCommand("purge", "Ends all messages that wait in a queue.", "logctl queues purge jobs --execute")
+        var command = new LogctlCommand("purge", "Discard all ready messages in a queue.", "logctl queues purge jobs --execute")
         {
             execute,
         };
@@ -152,16 +167,16 @@ internal static class QueueChanges
 
     public static LogctlCommand Move(CommonOptions common)
     {
-        var target = new Argument<string>("target") { Description = "The queue that gets them." };
+        var target = new Argument<string>("target") { Description = "The destination queue." };
         var host = Parameter.WithValue<string?>(
             "--target-vhost",
             "NAME",
-            "Its virtual host, or '' for a share group. Default: that of the first queue."
+            "The destination's virtual host, or '' for a share group. Default: the source's virtual host."
         );
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "move",
-            "Moves all messages into another queue, with their properties. Running consumers pause meanwhile.",
+            "Move all messages and their properties to another queue. Consumers are paused during the move.",
             "logctl queues move jobs jobs-later --execute"
         )
         {
@@ -176,7 +191,7 @@ internal static class QueueChanges
             var found = await survey.RequireAsync(context.Get(target), near);
             if (near is null && found.Vhost is not ("" or ManagementClient.DefaultHost))
                 throw new LogctlException(
-                    $"The queue {found.Name} is in another virtual host, '{found.Vhost}'. Name that with --target-vhost."
+                    $"The queue {found.Name} is in another virtual host, '{found.Vhost}'. Specify it with --target-vhost."
                 );
             await EmptyAsync(context, execute, queue, found);
         });
@@ -184,12 +199,17 @@ internal static class QueueChanges
 
     public static LogctlCommand Redrive(CommonOptions common)
     {
-        var origin = Parameter.WithValue<string?>("--origin", "QUEUE|TOPIC", "Only those that died there.");
-        var reason = Parameter.WithValue<string?>("--reason", "TEXT", "Only those whose reason contains this text.");
+        var origin = Parameter.WithValue<string?>(
+            "--origin",
+            "QUEUE|TOPIC",
+            "Only messages that were dead-lettered from this queue or topic."
+        );
+        var reason = Parameter.WithValue<string?>("--reason", "TEXT", "Only messages whose dead-letter reason contains this text.");
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "redrive",
-            "Sends the dead letters in a queue back, each once. For a share group with a dead-letter topic, it sends back the group's own.",
+            "Redrive each dead letter in a queue to its origin once. "
+                + "For a share group with a dead-letter topic, redrive that group's dead letters.",
             "logctl queues redrive parked --execute"
         )
         {
@@ -204,7 +224,7 @@ internal static class QueueChanges
             var plan = await redrive.PlanAsync(context.Cancellation);
             if (context.Get(execute))
                 await redrive.ApplyAsync(plan, context.Cancellation);
-            using (var rows = context.List("No dead letters are left to send back.", "origin", "messages", "action", "reason"))
+            using (var rows = context.List("No dead letters are left to redrive.", "origin", "messages", "action", "reason"))
             {
                 foreach (var count in plan.Open)
                 {
@@ -221,8 +241,8 @@ internal static class QueueChanges
     public static LogctlCommand Hold(CommonOptions common, bool isHeld)
     {
         var (verb, description) = isHeld
-            ? ("pause", "Stops the deliveries of a queue. Its consumers wait without an error, and publishers go on.")
-            : ("resume", "Ends a hold.");
+            ? ("pause", "Pause deliveries from a queue. Consumers stay connected, and publishers are not affected.")
+            : ("resume", "Resume deliveries from a paused queue.");
         var command = new LogctlCommand(verb, description, $"logctl queues {verb} jobs") { FormerName = isHeld ? "hold" : "release" };
         return command.WithQueueChange(common, async (context, queue) =>
         {
@@ -241,7 +261,7 @@ internal static class QueueChanges
         var execute = ExecuteOption.Create();
         var command = new LogctlCommand(
             "delete",
-            "Deletes a queue of AMQP with its messages, or a share group without its topics.",
+            "Delete an AMQP queue and its messages, or a share group but not its topics.",
             "logctl queues delete jobs --execute"
         )
         {

@@ -31,12 +31,7 @@ internal static class QueuesCommand
     ];
 
     public static LogctlCommand Create(CommonOptions common) =>
-        new(
-            "queues",
-            "Shows and changes queues, whether clients of RabbitMQ or share consumers read them.",
-            "logctl queues list",
-            "logctl queues describe jobs"
-        )
+        new("queues", "Manage AMQP (RabbitMQ) queues and Kafka share groups.", "logctl queues list", "logctl queues describe jobs")
         {
             List(common),
             Describe(common),
@@ -61,7 +56,7 @@ internal static class QueuesCommand
         var (host, watch) = (Parameter.WithValue<string?>("--vhost", "NAME", "Only this virtual host."), WatchOption.Create());
         return new LogctlCommand(
             "list",
-            "Lists the queues, with their verdicts, messages and rates per second.",
+            "List queues with their status, message counts and throughput in messages/s.",
             "logctl queues list --watch"
         )
         {
@@ -82,7 +77,11 @@ internal static class QueuesCommand
     private static LogctlCommand Describe(CommonOptions common)
     {
         var watch = WatchOption.Create();
-        var command = new LogctlCommand("describe", "Says how a queue is doing, why, and what to try next.", "logctl queues describe jobs")
+        var command = new LogctlCommand(
+            "describe",
+            "Show a queue's status, explain any problem, and suggest a fix.",
+            "logctl queues describe jobs"
+        )
         {
             watch,
         };
@@ -118,10 +117,10 @@ internal static class QueuesCommand
 
     private static LogctlCommand Peek(CommonOptions common)
     {
-        var (count, print) = (CountOption.Create("Prints the first N messages.", 10), new PrintOptions(RecordFormat.Table));
+        var (count, print) = (CountOption.Create("Print the first N messages.", 10), new PrintOptions(RecordFormat.Table));
         var command = new LogctlCommand(
             "peek",
-            "Prints the messages that are ready or unacknowledged. It takes none away, and marks none as redelivered.",
+            "Print ready and unacknowledged messages without consuming them or marking them as redelivered.",
             "logctl queues peek jobs",
             "logctl queues peek parked --count 1 -o json"
         )
@@ -135,7 +134,7 @@ internal static class QueuesCommand
             print.CheckFormat(context);
             var messages = await OpenMessages.FindAsync(context.Admin, (await named.RequireAsync(context)).RequireGroup());
             if (!messages.IsExact)
-                CommandContext.Errors.WriteLine("The queue may have finished some of these out of order.");
+                CommandContext.Errors.WriteLine("Some of these messages may already have been acknowledged out of order.");
             using var printer = print.CreatePrinter(context);
             await ConsumeCommand.PrintAsync(messages.ReadAsync(context.Cancellation), printer, context.Get(count));
         });
@@ -145,14 +144,16 @@ internal static class QueuesCommand
     {
         var command = new LogctlCommand(
             "consumers",
-            "Lists the consumers of a queue, with their connections.",
+            "List the consumers of a queue, with their connections.",
             "logctl queues consumers jobs"
         );
         var named = new QueueArgument(command);
         return command.WithAction(common, async context =>
         {
             var queue = await named.RequireAsync(context);
-            using (var rows = context.List("No consumers that you may see.", "consumer", "client", "prefetch", "acks", "connection"))
+            using (
+                var rows = context.List("No consumers are visible to your user.", "consumer", "client", "prefetch", "acks", "connection")
+            )
             {
                 foreach (var one in queue.Consumers)
                     rows.Write(one.Id, one.Client, one.Prefetch, one.Acknowledges, one.Connection);
@@ -162,7 +163,7 @@ internal static class QueuesCommand
             {
                 await context.Output.FlushAsync(context.Cancellation);
                 CommandContext.Errors.WriteLine(
-                    $"To take its messages back from a consumer: logctl queues close {connection.Split(' ')[0]}"
+                    $"To requeue a consumer's unacknowledged messages: logctl queues close {connection.Split(' ')[0]}"
                 );
             }
         });
@@ -171,7 +172,7 @@ internal static class QueuesCommand
     private static LogctlCommand Connections(CommonOptions common)
     {
         var (host, watch) = (Parameter.WithValue<string?>("--vhost", "NAME", "Only this virtual host."), WatchOption.Create());
-        return new LogctlCommand("connections", "Lists the AMQP connections of all nodes.", "logctl queues connections")
+        return new LogctlCommand("connections", "List the AMQP connections of all nodes.", "logctl queues connections")
         {
             host,
             watch,
@@ -199,12 +200,9 @@ internal static class QueuesCommand
 
     private static LogctlCommand Close(CommonOptions common)
     {
-        var name = new Argument<string>("connection")
-        {
-            Description = "The address of its client, or the name of a client for all of its own.",
-        };
+        var name = new Argument<string>("connection") { Description = "A client address, or a client name to close all its connections." };
         var execute = ExecuteOption.Create();
-        return new LogctlCommand("close", "Closes connections of AMQP.", "logctl queues close 10.0.0.7:51234 --execute")
+        return new LogctlCommand("close", "Close AMQP connections.", "logctl queues close 10.0.0.7:51234 --execute")
         {
             name,
             execute,
@@ -278,7 +276,7 @@ internal sealed class QueueArgument
     private readonly Option<string?> _host = Parameter.WithValue<string?>(
         "--vhost",
         "NAME",
-        "Its virtual host, if several queues have this name. A share group has the empty one."
+        "The virtual host, if the queue name is ambiguous. Use '' for a share group."
     );
 
     public QueueArgument(Command command)

@@ -12,7 +12,7 @@ internal static class AclsCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "acls",
-            "Shows and changes what users may do.",
+            "Manage access control lists (ACLs), and check permissions.",
             "logctl acls add alice read,write topic/orders",
             "logctl acls check alice read topic/orders"
         )
@@ -27,11 +27,11 @@ internal static class AclsCommand
     {
         var resource = new Argument<string?>("resource")
         {
-            Description = "Only the ACLs that cover it, such as topic/orders.",
+            Description = "Only ACLs that apply to this resource, such as topic/orders.",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        var user = Parameter.WithValue<string?>("--of", "USER", "Only the ACLs that name this user.");
-        return new LogctlCommand("list", "Lists ACLs.", "logctl acls list", "logctl acls list topic/orders --of alice")
+        var user = Parameter.WithValue<string?>("--of", "USER", "Only ACLs for this user.");
+        return new LogctlCommand("list", "List ACLs.", "logctl acls list", "logctl acls list topic/orders --of alice")
         {
             resource,
             user,
@@ -53,7 +53,7 @@ internal static class AclsCommand
         var words = new AclArguments();
         return new LogctlCommand(
             "add",
-            "Allows or denies a user operations on a resource.",
+            "Allow or deny operations on a resource for a user.",
             "logctl acls add alice read,write 'topic/shop.*'",
             "logctl acls add '*' all topic/salaries --deny --host 10.0.0.7"
         )
@@ -77,7 +77,7 @@ internal static class AclsCommand
         var words = new AclArguments();
         return new LogctlCommand(
             "delete",
-            "Deletes ACLs. It takes the same arguments as acls add.",
+            "Delete ACLs. The arguments are the same as for acls add.",
             "logctl acls delete alice write 'topic/shop.*'"
         )
         {
@@ -101,7 +101,7 @@ internal static class AclsCommand
         var words = new AclArguments();
         return new LogctlCommand(
             "check",
-            "Says whether a user may do something, and which rule decides. The exit code is 1 for a denial.",
+            "Check whether a user is authorized for an operation, and show the deciding rule. Exits with 1 if access is denied.",
             "logctl acls check alice read topic/orders"
         )
         {
@@ -113,7 +113,9 @@ internal static class AclsCommand
         {
             var asked = words.Read(context);
             if (asked.Exists(one => one.Pattern != PatternType.Literal || one.Name == Acl.Wildcard || one.Operation == AclOperation.All))
-                throw new WrongCommandLineException("A check needs single operations and one resource, such as: read topic/orders");
+                throw new WrongCommandLineException(
+                    "A check requires specific operations and a single resource, such as: read topic/orders"
+                );
             var checks = await Task.WhenAll(
                 asked.Select(one =>
                     context.Admin.Acls.CheckAsync(new(Principal.TryParse(one.Principal)!, one.Host), one.Operation, new(one.Type, one.Name))
@@ -148,18 +150,19 @@ internal static class AclsCommand
 /// <summary>The words that name ACLs: <c>alice read,write topic/orders</c>.</summary>
 internal sealed class AclArguments
 {
-    public Argument<string> User { get; } = new("user") { Description = "Such as alice or User:alice; * is everybody." };
+    public Argument<string> User { get; } =
+        new("user") { Description = "The principal, such as alice or User:alice; * matches all users." };
 
     public Argument<string> Operations { get; } =
-        new("operations") { Description = $"With commas between them: {WordsOf<AclOperation>()}." };
+        new("operations") { Description = $"Comma-separated operations: {WordsOf<AclOperation>()}." };
 
     public Argument<string> Target { get; } =
         new("resource") { Description = $"TYPE/NAME, TYPE/PREFIX*, TYPE/* or cluster. The types: {WordsOf<ResourceType>()}." };
 
     public Option<string?> Host { get; } =
-        Parameter.WithValue<string?>("--host", "ADDRESS", "The numeric address or network of the client; any without it.");
+        Parameter.WithValue<string?>("--host", "ADDRESS", "The client's IP address or CIDR range. Default: any host.");
 
-    public Option<bool> Deny { get; } = new("--deny") { Description = "An ACL that denies. It wins over all that allow." };
+    public Option<bool> Deny { get; } = new("--deny") { Description = "Deny instead of allow. Deny ACLs take precedence." };
 
     public List<Acl> Read(CommandContext context)
     {
@@ -167,7 +170,7 @@ internal sealed class AclArguments
         var user = $"{ParseUser(context.Get(User))}";
         var host = context.Get(Host) ?? Acl.Wildcard;
         if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
-            throw new WrongCommandLineException($"--host needs a numeric address: an ACL for {host} would match no client.");
+            throw new WrongCommandLineException($"--host requires an IP address: an ACL for {host} would match no client.");
         var permission = context.Get(Deny) ? PermissionType.Deny : PermissionType.Allow;
         return
         [
@@ -198,7 +201,7 @@ internal sealed class AclArguments
             );
         var type = Parse<ResourceType>(word, "type of resource");
         if (type == ResourceType.Topic && name[..^1].Contains('*', StringComparison.Ordinal))
-            throw new WrongCommandLineException($"{typed} matches no topic: a * can only end the name.");
+            throw new WrongCommandLineException($"{typed} matches no topic: * is allowed only at the end of the name.");
         return name is [_, .., '*'] ? (new(type, name[..^1]), PatternType.Prefixed) : (new(type, name), PatternType.Literal);
     }
 

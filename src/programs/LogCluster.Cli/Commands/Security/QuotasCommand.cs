@@ -12,7 +12,7 @@ internal static class QuotasCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "quotas",
-            "Limits the rates of users, client ids and addresses.",
+            "Manage quotas (rate limits) for users, client ids and IP addresses.",
             "logctl quotas list",
             "logctl quotas set user/shop --produce 10MB"
         )
@@ -22,7 +22,7 @@ internal static class QuotasCommand
         };
 
     private static LogctlCommand List(CommonOptions common) =>
-        new LogctlCommand("list", "Lists all quotas.", "logctl quotas list").WithAction(common, async context =>
+        new LogctlCommand("list", "List all quotas.", "logctl quotas list").WithAction(common, async context =>
             Show(context, await context.Admin.Quotas.ListAsync())
         );
 
@@ -30,12 +30,12 @@ internal static class QuotasCommand
     {
         var parts = new Argument<string[]>("entity")
         {
-            Description = "user/NAME, client-id/NAME, both, or ip/ADDRESS. The name * is the default for each without a quota of its own.",
+            Description = "user/NAME, client-id/NAME, both, or ip/ADDRESS. The name * sets the default quota.",
             Arity = new(1, 2),
         };
         var command = new LogctlCommand(
             "set",
-            "Sets quotas, which apply to each broker separately. To remove one, set it to none.",
+            "Set quotas, which apply to each broker separately. To remove one, set it to none.",
             "logctl quotas set user/shop --produce 10MB --consume none",
             "logctl quotas set 'ip/*' --connections 50"
         )
@@ -47,7 +47,7 @@ internal static class QuotasCommand
         {
             var (entity, changes) = (ParseEntity(context.Get(parts)), rates.Read(context));
             if (changes.Count == 0)
-                throw new WrongCommandLineException("Name a rate, such as --produce 10MB.");
+                throw new WrongCommandLineException("Specify a quota, such as --produce 10MB.");
             if (!context.IsDryRun)
                 await context.Admin.Quotas.ChangeAsync(entity, changes);
             using var rows = context.Rows("entity", "quota", "rate");
@@ -63,7 +63,7 @@ internal static class QuotasCommand
         );
         return entity.Parts.Count() == words.Length
             ? entity
-            : throw new WrongCommandLineException($"{string.Join(' ', words)}: write user/NAME, client-id/NAME, both, or ip/ADDRESS.");
+            : throw new WrongCommandLineException($"{string.Join(' ', words)}: use user/NAME, client-id/NAME, both, or ip/ADDRESS.");
     }
 
     private static Shown Show(string key, double? rate) =>
@@ -90,18 +90,18 @@ internal sealed class RateOptions
     /// <summary>Adds the options to the command.</summary>
     public RateOptions(Command command, bool hasConnections)
     {
-        Add(QuotaKeys.Produce, "--produce", "Bytes written in a second, such as 10MB.");
-        Add(QuotaKeys.Consume, "--consume", "Bytes read in a second.");
-        Add(QuotaKeys.RequestTime, "--request-percent", "The time for requests; 100 is one thread.");
-        Add(QuotaKeys.Mutations, "--mutations", "Partitions created or deleted in a second, in the whole cluster.");
+        Add(QuotaKeys.Produce, "--produce", "Produce throughput in bytes/s, such as 10MB.");
+        Add(QuotaKeys.Consume, "--consume", "Consume throughput in bytes/s.");
+        Add(QuotaKeys.RequestTime, "--request-percent", "Request processing time, as a percentage of one thread.");
+        Add(QuotaKeys.Mutations, "--mutations", "Partitions created or deleted per second, cluster-wide.");
         if (hasConnections)
-            Add(QuotaKeys.Connections, "--connections", "New connections of an address in a second.");
+            Add(QuotaKeys.Connections, "--connections", "New connections per second from an IP address.");
 
-        Add(LimitKeys.Partitions, "--max-partitions", "Partitions of a tenant's topics, in the whole cluster.");
-        Add(LimitKeys.Groups, "--max-groups", "Groups of a tenant on each broker.");
-        Add(LimitKeys.Offsets, "--max-offsets", "Committed offsets of its groups on each broker.");
-        Add(LimitKeys.Producers, "--max-producers", "Idempotent producers of its partitions on each broker.");
-        Add(LimitKeys.TransactionalIds, "--max-transactional-ids", "Its transactional ids on each broker.");
+        Add(LimitKeys.Partitions, "--max-partitions", "Maximum partitions of a tenant, cluster-wide.");
+        Add(LimitKeys.Groups, "--max-groups", "Maximum groups of a tenant, per broker.");
+        Add(LimitKeys.Offsets, "--max-offsets", "Maximum committed offsets of a tenant, per broker.");
+        Add(LimitKeys.Producers, "--max-producers", "Maximum idempotent producers of a tenant, per broker.");
+        Add(LimitKeys.TransactionalIds, "--max-transactional-ids", "Maximum transactional ids of a tenant, per broker.");
 
         void Add(string key, string name, string description)
         {
@@ -131,7 +131,7 @@ internal sealed class RateOptions
         {
             return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var count) && count > 0
                 ? count
-                : throw new WrongCommandLineException($"{option} {text}: write a whole number above 0, or none.");
+                : throw new WrongCommandLineException($"{option} {text}: use a whole number above 0, or none.");
         }
 
         var rate =
@@ -140,6 +140,6 @@ internal sealed class RateOptions
             : 0;
         return rate > 0
             ? rate
-            : throw new WrongCommandLineException($"{option} {text}: write a number above 0 for each second, such as 50 or 10MB, or none.");
+            : throw new WrongCommandLineException($"{option} {text}: use a number above 0 per second, such as 50 or 10MB, or none.");
     }
 }

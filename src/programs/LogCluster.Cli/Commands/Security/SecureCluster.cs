@@ -26,10 +26,10 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
         using var authority = new CertificateAuthority();
         List<ClusterFile> files =
         [
-            new("ca.pem", "the certificate that all nodes and clients trust", authority.CertificatePem, IsPublic: true),
-            new("ca.key", "signs certificates of nodes; keep it away from them", authority.KeyPem),
-            new("admin.properties", "the user admin, for logctl and Java clients", JavaClient),
-            new("admin.librdkafka.conf", "the same for librdkafka and kcat -F", NativeClient),
+            new("ca.pem", "the CA certificate that all nodes and clients trust", authority.CertificatePem, IsPublic: true),
+            new("ca.key", "signs node certificates; do not copy it to the nodes", authority.KeyPem),
+            new("admin.properties", "admin credentials for logctl and Java clients", JavaClient),
+            new("admin.librdkafka.conf", "admin credentials for librdkafka and kcat -F", NativeClient),
         ];
         var credentials = ScramNotation.Of("admin", _password);
         foreach (var (id, host) in hosts.Select((host, index) => (index + 1, host)))

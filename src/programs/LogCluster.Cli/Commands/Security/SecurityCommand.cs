@@ -8,22 +8,22 @@ namespace LogCluster.Cli.Commands.Security;
 internal static class SecurityCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("security", "Prepares a cluster with TLS, users and ACLs.", "logctl security init secure") { Init(common) };
+        new("security", "Set up TLS, authentication and ACLs for a new cluster.", "logctl security init secure") { Init(common) };
 
     private static LogctlCommand Init(CommonOptions common)
     {
-        var directory = new Argument<string>("directory") { Description = "Where the files go. It must be new or empty." };
-        var hosts = Parameter.WithValue<string>("--hosts", "HOST,...", "The name or address of each node.").ByDefault("localhost");
+        var directory = new Argument<string>("directory") { Description = "The output directory, which must be new or empty." };
+        var hosts = Parameter.WithValue<string>("--hosts", "HOST,...", "The host name or IP address of each node.").ByDefault("localhost");
         var port = Parameter
-            .WithValue<int>("--port", "PORT", "For clients. Nodes use the next two, and metrics PORT+372.")
+            .WithValue<int>("--port", "PORT", "The client port. Nodes use the next two ports, and metrics use PORT+372.")
             .ByDefault(Bootstrap.DefaultPort);
         var debian = new Option<bool>("--debian")
         {
-            Description = "For the service of the Debian package: files in /etc/logcluster, and data in /var/lib/logcluster.",
+            Description = "Use the Debian package's paths: /etc/logcluster for configuration, and /var/lib/logcluster for data.",
         };
         return new LogctlCommand(
             "init",
-            "Makes a CA, certificates, the user admin, and the configuration of new nodes and their clients.",
+            "Generate a CA, certificates, an admin user, and configuration files for new nodes and their clients.",
             "logctl security init secure",
             "logctl security init secure --hosts node1,node2,node3"
         )
@@ -40,7 +40,7 @@ internal static class SecurityCommand
             var root = Path.GetFullPath(Path.Combine(".", context.Get(directory)));
             var cluster = new SecureCluster(root, ParseHosts(context.Get(hosts)!), context.Get(port), context.Get(debian));
             if (Directory.Exists(root) && Directory.EnumerateFileSystemEntries(root).Any())
-                throw new LogctlException($"{root} is not empty, and this command overwrites nothing. Name a new directory.");
+                throw new LogctlException($"{root} is not empty, and this command never overwrites files. Specify a new directory.");
             if (context.OnlyPreviews($"write the certificates and configuration of a new cluster to {root}"))
                 return Task.CompletedTask;
             using (var rows = context.Rows("file", "purpose"))
@@ -81,10 +81,10 @@ internal static class SecurityCommand
     {
         var hosts = Array.ConvertAll(text.Split(','), host => host.Trim(' ', '[', ']'));
         if (Array.Find(hosts, host => Uri.CheckHostName(host) == UriHostNameType.Unknown) is { } wrong)
-            throw new WrongCommandLineException($"--hosts: '{wrong}' is not the name or address of a host.");
+            throw new WrongCommandLineException($"--hosts: '{wrong}' is not a host name or IP address.");
         return hosts.Distinct(StringComparer.OrdinalIgnoreCase).Count() == hosts.Length
             ? hosts
-            : throw new WrongCommandLineException("--hosts names a host twice. On one machine use 127.0.0.1,127.0.0.2,127.0.0.3.");
+            : throw new WrongCommandLineException("--hosts lists a host twice. On one machine use 127.0.0.1,127.0.0.2,127.0.0.3.");
     }
 
     private static void Write(string path, ClusterFile file)

@@ -30,7 +30,12 @@ internal static class TenantsCommand
     ];
 
     public static LogctlCommand Create(CommonOptions common) =>
-        new("tenants", "Gives a team its own user, names and quotas.", "logctl tenants create shop --generate", "logctl tenants list")
+        new(
+            "tenants",
+            "Manage tenants, each with its own user, name prefix and quotas.",
+            "logctl tenants create shop --generate",
+            "logctl tenants list"
+        )
         {
             List(common),
             Add(common),
@@ -38,7 +43,7 @@ internal static class TenantsCommand
         };
 
     private static LogctlCommand List(CommonOptions common) =>
-        new LogctlCommand("list", "Lists the tenants with their quotas.", "logctl tenants list").WithAction(common, async context =>
+        new LogctlCommand("list", "List the tenants with their quotas.", "logctl tenants list").WithAction(common, async context =>
         {
             var quotas = (await context.Admin.Quotas.ListAsync()).ToLookup(quota => quota.Entity, quota => $"{quota.Key}={quota.Rate}");
             var tenants = await ListAsync(context.Admin);
@@ -53,7 +58,7 @@ internal static class TenantsCommand
         var adopt = new Option<bool>("--adopt") { Description = "Accept existing topics, subjects and ACLs under the prefix." };
         var command = new LogctlCommand(
             "create",
-            "Creates a user who owns the topics, groups and transactional ids that begin with its name and a dot.",
+            "Create a user who owns the topics, groups and transactional ids that begin with its name and a dot.",
             "logctl tenants create shop --generate --produce 10MB --consume 30MB"
         )
         {
@@ -69,7 +74,7 @@ internal static class TenantsCommand
             // With a dot one prefix could contain another, and in the name of a topic an underscore collides with a dot.
             if (tenant.Length == 0 || !tenant.All(letter => char.IsAsciiLetterOrDigit(letter) || letter == '-'))
                 throw new WrongCommandLineException(
-                    "The name of a tenant has only letters, digits and hyphens, so that no prefix contains another."
+                    "A tenant name may contain only letters, digits and hyphens, so that prefixes cannot overlap."
                 );
             var creation = new UserChange(context.Admin, tenant);
             var plan = await creation.PlanAsync(UserAction.Create);
@@ -94,7 +99,7 @@ internal static class TenantsCommand
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
-            "Deletes the password, the quotas and all ACLs of a tenant. Its topics, groups and schemas stay.",
+            "Delete a tenant's credentials, quotas and ACLs. Its topics, groups and schemas are not deleted.",
             "logctl tenants delete shop --execute"
         )
         {
@@ -180,7 +185,7 @@ internal static class TenantsCommand
             where subject.StartsWith(prefix, StringComparison.Ordinal)
             select $"the schema subject {subject}";
         if (acls.Concat(topics).Concat(subjects).FirstOrDefault() is { } overlap)
-            throw new LogctlException($"The prefix {prefix} is not free: there is {overlap}. Choose another name, or use --adopt.");
+            throw new LogctlException($"The prefix {prefix} is already in use by {overlap}. Choose another name, or use --adopt.");
     }
 
     private static async Task<List<string>> ListAsync(AdminClient admin)

@@ -26,7 +26,7 @@ internal static class UsersApplyCommand
         var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
         return new LogctlCommand(
             "apply",
-            "Sets passwords and ACLs as a file describes them, and deletes no user.",
+            "Apply passwords and ACLs from a file. Users are never deleted.",
             "logctl users apply users.json --wait 2m"
         )
         {
@@ -80,7 +80,7 @@ internal static class UsersApplyCommand
         {
             if (user.Acls.Count > 0)
                 await CommandContext.Errors.WriteLineAsync(
-                    $"The ACLs of {user.Name} wait: the cluster has no authorizer. Apply the file again when it has one."
+                    $"Skipped the ACLs of {user.Name}: the cluster has no authorizer. Set authorizer.class.name, and apply the file again."
                 );
             return [];
         }
@@ -101,7 +101,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
             using var content = JsonDocument.Parse(File.ReadAllBytes(file.FullName));
             var users = content.RootElement.EnumerateArray().Select(user => Parse(user, file.DirectoryName!)).ToList();
             var twice = users.CountBy(user => user.Name, StringComparer.Ordinal).FirstOrDefault(name => name.Value > 1).Key;
-            return twice is null ? users : throw new FormatException($"it names {twice} twice.");
+            return twice is null ? users : throw new FormatException($"it lists {twice} twice.");
         }
         catch (IOException e)
         {
@@ -109,7 +109,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException or WrongCommandLineException)
         {
-            throw new LogctlException($"{file} does not describe users: {e.Message}");
+            throw new LogctlException($"{file} is not a valid users file: {e.Message}");
         }
     }
 
@@ -132,7 +132,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
             pattern = PatternType.Prefixed;
         var host = field("host")?.GetString() ?? Acl.Wildcard;
         if (host != Acl.Wildcard && !IPAddress.IsValid(host) && AclSet.NetworkOf(host) is null)
-            throw new FormatException($"the host {host} is not a numeric address.");
+            throw new FormatException($"the host {host} is not an IP address.");
         var permission = field("deny")?.GetBoolean() == true ? PermissionType.Deny : PermissionType.Allow;
         return from word in operations.EnumerateArray()
             let operation = AclArguments.Parse<AclOperation>(word.ToString(), "operation")

@@ -8,17 +8,17 @@ namespace LogCluster.Cli.Commands.Security;
 internal static class UsersCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("users", "Lists, creates and deletes users, and changes their passwords.", "logctl users list", "logctl users create alice")
+        new("users", "Manage SCRAM users and their passwords.", "logctl users list", "logctl users create alice")
         {
             List(common),
-            SetPassword(common, "create", "Creates a user for SCRAM-SHA-256 and SCRAM-SHA-512.", isNew: true),
-            SetPassword(common, "password", "Changes the password of a user. Its open connections stay.", isNew: false),
+            SetPassword(common, "create", "Create a user for SCRAM-SHA-256 and SCRAM-SHA-512.", isNew: true),
+            SetPassword(common, "password", "Change a user's password. Existing connections stay open.", isNew: false),
             UsersApplyCommand.Create(common),
             Delete(common),
         };
 
     private static LogctlCommand List(CommonOptions common) =>
-        new LogctlCommand("list", "Lists the users that have a SCRAM password.", "logctl users list").WithAction(common, async context =>
+        new LogctlCommand("list", "List the users that have a SCRAM password.", "logctl users list").WithAction(common, async context =>
         {
             var users = await context.Admin.Users.ListAsync();
             using var rows = context.List("No users. To create one: logctl users create NAME", "user", "mechanisms");
@@ -53,7 +53,7 @@ internal static class UsersCommand
         var (name, execute) = (NameArgument(), ExecuteOption.Create());
         return new LogctlCommand(
             "delete",
-            "Deletes the password of a user. LogCluster also closes its connections. Its ACLs, quotas and tokens stay.",
+            "Delete a user's credentials. LogCluster also closes the user's connections. ACLs, quotas and tokens are not deleted.",
             "logctl users delete alice --execute"
         )
         {
@@ -72,5 +72,5 @@ internal static class UsersCommand
         });
     }
 
-    private static Argument<string> NameArgument() => new("user") { Description = "The name with which it logs in." };
+    private static Argument<string> NameArgument() => new("user") { Description = "The user name." };
 }

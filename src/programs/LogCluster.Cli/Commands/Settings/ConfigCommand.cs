@@ -12,7 +12,7 @@ internal static class ConfigCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "config",
-            "Shows and changes the configuration of topics, brokers and groups.",
+            "Show and change topic, broker and group settings.",
             "logctl config describe topic/orders",
             "logctl config alter broker/1 --set log.cleaner.threads=2"
         )
@@ -57,12 +57,12 @@ internal static class ConfigDescribeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var resource = ResourceArgument.Create();
-        var keys = Parameter.Repeatable("--key", "NAME", "Only this key; repeatable.");
-        var all = new Option<bool>("--all") { Description = "Includes keys with default values." };
-        var documentation = new Option<bool>("--documentation") { Description = "Includes the documentation of each key." };
+        var keys = Parameter.Repeatable("--key", "NAME", "Only this setting; repeatable.");
+        var all = new Option<bool>("--all") { Description = "Include settings with default values." };
+        var documentation = new Option<bool>("--documentation") { Description = "Include the description of each setting." };
         return new LogctlCommand(
             "describe",
-            "Shows the configuration values that differ from the defaults, or all of them.",
+            "Show the configuration values that differ from the defaults, or all of them.",
             "logctl config describe topic/orders",
             "logctl config describe broker/1 --all --documentation",
             "logctl config describe topic/orders --key retention.ms -o json"
@@ -78,7 +78,7 @@ internal static class ConfigDescribeCommand
             var wanted = context.Get(keys) ?? [];
             var configs = await context.Admin.Configs.DescribeAsync(name, context.Get(documentation), wanted);
             if (wanted.FirstOrDefault(key => !configs.Exists(config => config.Name == key)) is { } missing)
-                throw new LogctlException($"{name} has no key {missing}.");
+                throw new LogctlException($"{name} has no setting {missing}.");
             Show(
                 context,
                 configs.Where(config => context.Get(all) || wanted.Length > 0 || config.ConfigSource != DefaultSource),
@@ -95,7 +95,7 @@ internal static class ConfigDescribeCommand
     {
         string[] columns = ["name", "value", "source", "type", "readOnly", "synonyms"];
         using var rows = context.List(
-            "Every key has its default value. To see them: --all",
+            "All settings have their default values. To list them, add --all.",
             withDocumentation ? [.. columns, "documentation"] : columns
         );
         foreach (var config in configs.OrderBy(config => config.Name, StringComparer.Ordinal))
@@ -134,7 +134,7 @@ internal static class ConfigAlterCommand
 
         return new LogctlCommand(
             "alter",
-            "Changes single keys and keeps the others.",
+            "Change individual settings, and leave the others unchanged.",
             "logctl config alter topic/orders --set retention.ms=1d --unset segment.ms",
             "logctl config alter broker --set log.retention.ms=7d",
             "logctl config alter topic/orders --append cleanup.policy=compact --dry-run"

@@ -10,16 +10,16 @@ internal static class ContextCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var name = new Argument<string>("name") { Description = "Name of the context." };
-        var addresses = new Argument<string>("brokers") { Description = "Brokers to connect to first: HOST:PORT[,HOST:PORT...]." };
+        var addresses = new Argument<string>("brokers") { Description = "Bootstrap servers: HOST:PORT[,HOST:PORT...]." };
         return new LogctlCommand(
             "context",
-            "Names clusters and chooses one of them.",
+            "Manage connection profiles and switch between clusters.",
             "logctl context set prod kafka1:9092,kafka2:9092",
             "logctl context use prod",
             "logctl topics list --context prod"
         )
         {
-            new LogctlCommand("list", "Lists the contexts.", "logctl context list").WithAction(common, context =>
+            new LogctlCommand("list", "List the contexts.", "logctl context list").WithAction(common, context =>
             {
                 var file = ContextFile.Read(common.ContextPath(context));
                 using var rows = context.List("No contexts. Add one: logctl context set NAME HOST:PORT", "name", "bootstrap", "current");
@@ -27,7 +27,7 @@ internal static class ContextCommand
                     rows.Write(known, bootstrap, new Shown(known == file.Current, Tone: known == file.Current ? Tone.Good : Tone.Plain));
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("use", "Chooses the context for the next commands.", "logctl context use prod") { name }.WithChange(
+            new LogctlCommand("use", "Switch to a context for subsequent commands.", "logctl context use prod") { name }.WithChange(
                 common,
                 context =>
                 {
@@ -41,7 +41,7 @@ internal static class ContextCommand
             ),
             new LogctlCommand(
                 "set",
-                "Adds or replaces a context, with its --command-config. The first one is used at once.",
+                "Add or replace a context, including its --command-config. The first context becomes the current context.",
                 "logctl context set local localhost:9092"
             )
             {
@@ -51,7 +51,7 @@ internal static class ContextCommand
             {
                 if (context.Get(name).AsSpan().IndexOfAny("/=# ") >= 0)
                     throw new WrongCommandLineException(
-                        $"{context.Get(name)} is not a name for a context: omit spaces and the characters / = #."
+                        $"{context.Get(name)} is not a valid context name: omit spaces and the characters / = #."
                     );
                 Bootstrap.Parse(context.Get(addresses), "The context", isCommandLine: true);
                 var file = ContextFile.Read(common.ContextPath(context));
@@ -64,7 +64,7 @@ internal static class ContextCommand
                     file.Write();
                 return Task.CompletedTask;
             }),
-            new LogctlCommand("delete", "Deletes a context. The cluster itself stays as it is.", "logctl context delete local") { name }
+            new LogctlCommand("delete", "Delete a context. The cluster is not affected.", "logctl context delete local") { name }
                 .WithChange(common, context =>
                 {
                     var file = ContextFile.Read(common.ContextPath(context));

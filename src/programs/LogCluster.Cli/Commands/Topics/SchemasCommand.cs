@@ -11,7 +11,7 @@ namespace LogCluster.Cli.Commands.Topics;
 internal static class SchemasCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("schemas", "Lists, shows, compares, checks, registers, deletes and imports schemas.", "logctl schemas list")
+        new("schemas", "Manage Avro, Protobuf and JSON schemas in the schema registry.", "logctl schemas list")
         {
             List(common),
             Show(common),
@@ -31,7 +31,7 @@ internal static class SchemasCommand
         var subject = Subject(ArgumentArity.ZeroOrOne);
         return new LogctlCommand(
             "list",
-            "Lists the latest version of each subject, or all versions of one.",
+            "List the latest version of each subject, or all versions of one.",
             "logctl schemas list",
             "logctl schemas list orders-value"
         )
@@ -59,7 +59,7 @@ internal static class SchemasCommand
             Parameter.WithValue<int?>("--version", "N", "Default: the latest."),
             Parameter.WithValue<int?>("--id", "ID", "The id, instead of a subject.")
         );
-        return new LogctlCommand("show", "Prints a schema.", "logctl schemas show orders-value", "logctl schemas show --id 1")
+        return new LogctlCommand("show", "Print a schema.", "logctl schemas show orders-value", "logctl schemas show --id 1")
         {
             subject,
             version,
@@ -72,7 +72,7 @@ internal static class SchemasCommand
                     await context.Admin.Registry.ReadAsync(name, number?.ToString() ?? RegistryClient.Latest)
                 ).Source,
                 (null, null, { } wanted) => await context.Admin.Registry.ReadAsync(new SchemaTag(wanted)),
-                _ => throw new WrongCommandLineException("Name either a subject, or an --id alone."),
+                _ => throw new WrongCommandLineException("Specify either a subject or --id."),
             };
             if (!context.HasFormat)
             {
@@ -92,7 +92,7 @@ internal static class SchemasCommand
             Parameter.WithValue<int?>("--from", "N", "The older version. Default: the one before --to."),
             Parameter.WithValue<int?>("--to", "N", "The newer version. Default: the latest.")
         );
-        return new LogctlCommand("diff", "Compares two versions of a subject.", "logctl schemas diff orders-value")
+        return new LogctlCommand("diff", "Compare two versions of a subject.", "logctl schemas diff orders-value")
         {
             subject,
             from,
@@ -113,7 +113,7 @@ internal static class SchemasCommand
         var subject = Subject();
         var command = new LogctlCommand(
             "check",
-            "Says whether a subject would take a schema, and if not, why. Exits with 1 then.",
+            "Check whether a schema is compatible with a subject. If it is not, print the reasons and exit with 1.",
             "logctl schemas check orders-value order.avsc"
         )
         {
@@ -137,7 +137,7 @@ internal static class SchemasCommand
         var subject = Subject();
         var command = new LogctlCommand(
             "register",
-            "Adds a schema to a subject, unless it has it.",
+            "Register a schema under a subject, unless it is already registered.",
             "logctl schemas register orders-value order.avsc"
         )
         {
@@ -165,7 +165,7 @@ internal static class SchemasCommand
         );
         return new LogctlCommand(
             "level",
-            "Shows or sets the compatibility level of a subject, or the default of all.",
+            "Show or set a subject's compatibility level, or the global default.",
             "logctl schemas level orders-value --set FULL"
         )
         {
@@ -191,11 +191,11 @@ internal static class SchemasCommand
         );
         var permanent = new Option<bool>("--permanent")
         {
-            Description = "Removes what was deleted before. Its records may become unreadable.",
+            Description = "Permanently delete soft-deleted versions. Their records may become unreadable.",
         };
         return new LogctlCommand(
             "delete",
-            "Deletes a subject or a version softly: its records stay readable.",
+            "Soft-delete a subject or version. Its records stay readable.",
             "logctl schemas delete orders-value --version 1"
         )
         {
@@ -221,7 +221,7 @@ internal static class SchemasCommand
                     rows.Write(name, number, ExecuteOption.Action(context, execute, isPermanent ? "delete permanently" : "delete"))
                 );
             if (!isPermanent && !context.Get(execute))
-                await CommandContext.Errors.WriteLineAsync("A topic that demands schemas then refuses records of these versions.");
+                await CommandContext.Errors.WriteLineAsync("Topics with schema validation then reject records that use these versions.");
             ExecuteOption.Remind(context, execute);
         });
     }
@@ -229,12 +229,12 @@ internal static class SchemasCommand
     private static LogctlCommand Import(CommonOptions common)
     {
         var (url, execute) = (
-            new Argument<string>("url") { Description = "The other registry: http[s]://[USER:PASSWORD@]HOST:PORT." },
+            new Argument<string>("url") { Description = "The source registry: http[s]://[USER:PASSWORD@]HOST:PORT." },
             ExecuteOption.Create()
         );
         return new LogctlCommand(
             "import",
-            "Copies all schemas and settings of another registry, with the same ids. It can be repeated.",
+            "Import all schemas and settings from another registry, preserving their ids. It is safe to rerun.",
             "logctl schemas import http://old-registry:8081 --execute"
         )
         {
@@ -246,7 +246,7 @@ internal static class SchemasCommand
             var steps = await import.PlanAsync();
             if (context.Get(execute))
                 await import.ApplyAsync(steps);
-            using (var rows = context.List("All schemas are here already.", "subject", "version", "id", "action"))
+            using (var rows = context.List("All schemas are already imported.", "subject", "version", "id", "action"))
             {
                 foreach (var (version, copies, deletes) in steps)
                     rows.Write(
@@ -288,12 +288,12 @@ internal sealed class SchemaFile
     private readonly Argument<string> _file = new("file") { Description = "The file with the schema; - for stdin." };
     private readonly Option<string?> _type = new Option<string?>("--type")
     {
-        Description = "Default: by the end of the name, .avsc, .proto or .json.",
+        Description = "The schema type. Default: by file extension (.avsc, .proto or .json).",
     }.AcceptOnlyFromAmong("avro", "protobuf", "json");
     private readonly Option<string[]> _references = Parameter.Repeatable(
         "--reference",
         "NAME=SUBJECT:VERSION",
-        "A schema that this one uses; repeatable."
+        "A schema reference; repeatable."
     );
 
     public SchemaFile(Command command)
@@ -312,7 +312,7 @@ internal sealed class SchemaFile
                 ".avsc" => SchemaSource.AvroFormat,
                 ".proto" => SchemaSource.ProtobufFormat,
                 ".json" => SchemaSource.JsonFormat,
-                _ => throw new WrongCommandLineException("Say the format of the schema: --type avro, protobuf or json."),
+                _ => throw new WrongCommandLineException("Specify the schema type: --type avro, protobuf or json."),
             };
         var references = Array.ConvertAll(context.Get(_references)!, ReferenceOf);
         using var input = new StreamReader(file == "-" ? Console.OpenStandardInput() : File.OpenRead(file));

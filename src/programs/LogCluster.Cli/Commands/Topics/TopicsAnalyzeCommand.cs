@@ -17,14 +17,16 @@ internal static class TopicsAnalyzeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = Parameter.Words("topic", "Names of the topics. Default: all except internal topics.");
-        var last = Parameter.WithValue<string>("--last", "DURATION", "The period for the rates.").ByDefault(DefaultPeriod);
+        var last = Parameter
+            .WithValue<string>("--last", "DURATION", "The period over which throughput is measured.")
+            .ByDefault(DefaultPeriod);
         var by = new Option<string?>("--by")
         {
-            Description = "Shows the share of each partition, or of the heaviest keys, in the records of that period.",
+            Description = "Show the share of each partition, or of the heaviest keys, in the records of that period.",
         }.AcceptOnlyFromAmong("partition", "key");
         return new LogctlCommand(
             "analyze",
-            "Shows the size of topics, how fast they grow, their skew, and the size and compression of their batches.",
+            "Show topic size, throughput, partition skew, batch size and compression.",
             "logctl topics analyze",
             "logctl topics analyze orders --last 10m --by key"
         )

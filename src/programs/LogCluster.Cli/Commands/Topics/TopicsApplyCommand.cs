@@ -25,7 +25,7 @@ internal static class TopicsApplyCommand
         var wait = Parameter.WithValue<string?>("--wait", "DURATION", "How long to wait for brokers that are still starting (90s, 5m).");
         return new LogctlCommand(
             "apply",
-            "Creates and changes topics as a file describes them, and deletes none.",
+            "Create and update topics from a file. Topics are never deleted.",
             "logctl topics apply topics.json",
             "logctl topics apply topics.json --wait 2m"
         )
@@ -83,8 +83,8 @@ internal static class TopicsApplyCommand
             );
         if (topic.Replicas is { } factor && factor != replicas)
             throw new LogctlException(
-                $"Topic {topic.Name} has {Plural.Of(replicas, "replica")} of each partition, and the file wants {factor}. See: "
-                    + "logctl partitions move --help"
+                $"Topic {topic.Name} has {Plural.Of(replicas, "replica")} of each partition, but the file specifies replication "
+                    + $"factor {factor}. See: logctl partitions move --help"
             );
         var changes = new List<string>();
 
@@ -137,7 +137,7 @@ internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException)
         {
-            throw new LogctlException($"{file} does not describe topics: {e.Message}");
+            throw new LogctlException($"{file} is not a valid topics file: {e.Message}");
         }
     }
 

@@ -13,7 +13,7 @@ internal static class TopicsCommand
     public static LogctlCommand Create(CommonOptions common) =>
         new(
             "topics",
-            "Lists, creates, describes, analyzes, changes, trims and deletes topics.",
+            "Create, inspect, configure, trim and delete topics.",
             "logctl topics list",
             "logctl topics create orders --partitions 12"
         )
@@ -44,10 +44,10 @@ internal static class TopicsListCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = Parameter.Words("topic", "Names of topics, or a regular expression. Default: all.");
-        var internals = new Option<bool>("--internal") { Description = "Includes internal topics." };
+        var internals = new Option<bool>("--internal") { Description = "Include internal topics." };
         return new LogctlCommand(
             "list",
-            "Lists topics.",
+            "List topics.",
             "logctl topics list",
             "logctl topics list 'orders.*'",
             "logctl topics list --internal --output csv"
@@ -103,13 +103,13 @@ internal static class TopicsDescribeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = Parameter.Words("topic", "Names of the topics, or a regular expression. Default: all except internal topics.");
-        var time = Parameter.WithValue<string?>("--time", "WHEN", $"Adds the offset at this time: {OffsetTime.Help}.");
+        var time = Parameter.WithValue<string?>("--time", "WHEN", $"Add the offset at this time: {OffsetTime.Help}.");
         var filter = new PartitionFilter();
         var ifExists = IfExistsOption.Create();
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "describe",
-            "Describes the partitions of topics.",
+            "Describe the partitions of topics.",
             "logctl topics describe orders",
             "logctl topics describe --under-replicated --watch 5",
             "logctl topics describe orders --time 2h"
@@ -233,8 +233,7 @@ internal static class OffsetTime
 /// <summary>The options that select partitions by their state. A partition must fit all that are given.</summary>
 internal sealed class PartitionFilter
 {
-    public Option<bool> UnderReplicated { get; } =
-        new("--under-replicated") { Description = "Only partitions with fewer in-sync replicas than replicas." };
+    public Option<bool> UnderReplicated { get; } = new("--under-replicated") { Description = "Only under-replicated partitions." };
 
     public Option<bool> UnderMinInSync { get; } =
         new("--under-min-isr") { Description = "Only partitions with fewer in-sync replicas than min.insync.replicas: acks=all fails." };

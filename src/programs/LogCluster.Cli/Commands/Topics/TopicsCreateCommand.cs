@@ -13,15 +13,15 @@ internal static class TopicsCreateCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var names = new Argument<string[]>("topic") { Description = "Names of the topics.", Arity = ArgumentArity.OneOrMore };
-        var partitions = Parameter.WithValue<int?>("--partitions", "N", "Number of partitions. Default: that of the cluster.");
-        var replicas = Parameter.WithValue<short?>("--replicas", "N", "Replicas of each partition. Default: that of the cluster.", "-r");
-        var configs = NamedValues.Option("--config", "A configuration value of the topic; repeatable.");
+        var partitions = Parameter.WithValue<int?>("--partitions", "N", "Number of partitions. Default: the cluster default.");
+        var replicas = Parameter.WithValue<short?>("--replicas", "N", "Replication factor. Default: the cluster default.", "-r");
+        var configs = NamedValues.Option("--config", "A topic setting; repeatable.");
         var assignment = AssignmentOption.Option();
 
-        var ifAbsent = new Option<bool>("--if-absent") { Description = "Accepts topics that already exist." };
+        var ifAbsent = new Option<bool>("--if-absent") { Description = "Succeed if a topic already exists." };
         return new LogctlCommand(
             "create",
-            "Creates topics.",
+            "Create topics.",
             "logctl topics create orders --partitions 12 --replicas 3",
             "logctl topics create audit --config retention.ms=-1 --config cleanup.policy=compact",
             "logctl topics create pinned --assignment 1:2,2:1 --dry-run"
@@ -69,7 +69,7 @@ internal static class TopicsAlterCommand
         var ifExists = IfExistsOption.Create();
         var command = new LogctlCommand(
             "alter",
-            "Changes a topic.",
+            "Change a topic's settings, or add partitions.",
             "logctl topics alter orders --partitions 24",
             "logctl topics alter orders --set retention.ms=1d --unset segment.ms --append cleanup.policy=compact"
         )
@@ -83,7 +83,7 @@ internal static class TopicsAlterCommand
             changes.Subtract,
             ifExists,
         };
-        command.Hint = "To change the replicas of a topic: logctl partitions move --help";
+        command.Hint = "To change the replication factor: logctl partitions move --help";
         return command.WithChange(common, async context =>
         {
             var configs = changes.Read(context);

@@ -19,7 +19,7 @@ internal static class TopicsDeleteCommand
         var ifExists = IfExistsOption.Create();
         return new LogctlCommand(
             "delete",
-            "Deletes topics with all their records.",
+            "Delete topics with all their records.",
             "logctl topics delete orders",
             "logctl topics delete orders --execute"
         )

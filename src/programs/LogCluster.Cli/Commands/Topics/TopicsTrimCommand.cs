@@ -26,7 +26,7 @@ internal static class TopicsTrimCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "trim",
-            "Deletes the oldest records of topics.",
+            "Delete the oldest records of topics.",
             "logctl topics trim orders --to 7d",
             "logctl topics trim orders:0 --to 5000 --execute",
             "logctl topics trim orders --to latest --execute"

@@ -20,7 +20,7 @@ internal static class TransactionsAbortCommand
         var execute = ExecuteOption.Create();
         return new LogctlCommand(
             "abort",
-            "Aborts transactions, so that consumers can read on.",
+            "Abort transactions to unblock read_committed consumers.",
             "logctl txn abort copier-1",
             "logctl txn abort copier-1 --execute",
             "logctl txn abort --topic orders --partition 0 --start-offset 42 --execute"
@@ -37,7 +37,7 @@ internal static class TransactionsAbortCommand
             var hasPlace = context.Get(startOffset) is not null || context.Get(producerId) is not null;
             if (context.Get(ids).Length > 0 == hasPlace || hasPlace != partitions.IsGiven(context))
                 throw new WrongCommandLineException(
-                    "Name the transactional ids, or --topic and --partition with --start-offset or --producer-id."
+                    "Specify the transactional ids, or --topic and --partition with --start-offset or --producer-id."
                 );
             if (hasPlace)
                 await AbortHangingAsync(
@@ -114,12 +114,12 @@ internal static class TransactionsFindHangingCommand
             .WithValue<int>(
                 "--max-transaction-timeout",
                 "MINUTES",
-                "The longest timeout of producers, in minutes. A transaction that has been open for longer hangs, too."
+                "The maximum transaction timeout, in minutes. Older open transactions are also reported as hanging."
             )
             .ByDefault(15);
         return new LogctlCommand(
             "find-hanging",
-            "Finds transactions that are open in a partition, but unknown to their coordinator or open for too long.",
+            "Find transactions that are open in a partition, but unknown to their coordinator or open for too long.",
             "logctl txn find-hanging",
             "logctl txn find-hanging --topic orders"
         )
@@ -144,7 +144,7 @@ internal static class TransactionsFindHangingCommand
             var hanging = await context.Admin.OpenTransactions.FindHangingAsync(selected, TimeSpan.FromMinutes(context.Get(longest)));
             var waiting = await context.Admin.Transactions.FindWaitingAsync(hanging.Select(transaction => transaction.Partition));
             using var rows = context.List(
-                "No transaction hangs.",
+                "No hanging transactions.",
                 "topic",
                 "partition",
                 "startOffset",
@@ -188,7 +188,7 @@ internal sealed class TransactionPartitions(string description)
         if (context.Get(Partition) is { } partition)
             topics = topics is [var topic]
                 ? [$"{topic}:{partition}"]
-                : throw new WrongCommandLineException("--partition needs one --topic.");
+                : throw new WrongCommandLineException("--partition requires one --topic.");
         return topics.Length > 0
             ? await TopicSelection.ResolveAsync(context.Admin, TopicSelection.Parse(topics))
             : [.. (await context.Cluster.DescribeAsync(null)).Topics.Values.SelectMany(topic => topic.Places).Select(place => place.Id)];

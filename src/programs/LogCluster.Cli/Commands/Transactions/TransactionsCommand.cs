@@ -10,7 +10,7 @@ namespace LogCluster.Cli.Commands.Transactions;
 internal static class TransactionsCommand
 {
     public static LogctlCommand Create(CommonOptions common) =>
-        new("txn", "Lists, describes and aborts transactions.", "logctl txn list --older-than 1m", "logctl txn abort copier-1 --execute")
+        new("txn", "List, describe and abort transactions.", "logctl txn list --older-than 1m", "logctl txn abort copier-1 --execute")
         {
             TransactionsListCommand.Create(common),
             TransactionsDescribeCommand.Create(common),
@@ -33,7 +33,7 @@ internal static class TransactionsListCommand
         var olderThan = Parameter.WithValue<string?>(
             "--older-than",
             "DURATION",
-            "Only transactions that have been open for that long: 30s, 5m."
+            "Only transactions that have been open for at least this long (30s, 5m)."
         );
         var pattern = Parameter.WithValue<string?>(
             "--pattern",
@@ -43,8 +43,7 @@ internal static class TransactionsListCommand
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "list",
-            "Lists transactional ids, how long their transactions have been open, "
-                + "and how many records read_committed consumers cannot read until they end.",
+            "List transactional ids, the age of their open transactions, and how many records they block for read_committed consumers.",
             "logctl txn list",
             "logctl txn list --older-than 1m --watch"
         )
@@ -116,7 +115,7 @@ internal static class TransactionsDescribeCommand
         var watch = WatchOption.Create();
         return new LogctlCommand(
             "describe",
-            "Describes transactions: their producer, their partitions, and which records and groups wait for their end.",
+            "Describe transactions: their producer, their partitions, and the records and groups that they block.",
             "logctl txn describe copier-1"
         )
         {

@@ -37,7 +37,7 @@ internal static class CompletionCommand
         shell.CompletionSources.Add("bash", "zsh");
         return new LogctlCommand(
             "completion",
-            "Prints a script that lets the shell complete commands and options.",
+            "Print a shell completion script for bash or zsh.",
             "logctl completion bash > ~/.local/share/bash-completion/completions/logctl",
             "source <(logctl completion zsh)"
         )

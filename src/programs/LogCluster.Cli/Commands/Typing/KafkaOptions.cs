@@ -184,7 +184,7 @@ internal static class KafkaOptions
             : TypedWords.OptionOf(command, ours.Split(' ')[0]) is not null;
 
     private static string ValueAt(List<string> words, string name, int at) =>
-        at < words.Count ? words[at] : throw new WrongCommandLineException($"{name} needs a value.");
+        at < words.Count ? words[at] : throw new WrongCommandLineException($"{name} requires a value.");
 
     private static bool AddChoice(string name, string value, string normal, string other, string ours, List<string> rest)
     {

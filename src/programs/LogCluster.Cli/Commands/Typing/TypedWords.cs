@@ -42,7 +42,7 @@ internal static class TypedWords
                 && !words[i - 1].Contains('=', StringComparison.Ordinal)
             )
                 throw new WrongCommandLineException(
-                    $"{words[i - 1]} needs a value. To use {words[i]} as its value, type {words[i - 1]}={words[i]}"
+                    $"{words[i - 1]} requires a value. To use {words[i]} as its value, type {words[i - 1]}={words[i]}"
                 );
             var option = IsLongOption(words[i]) ? OptionOf(command, words[i]) : null;
             // The parser would take the value for the next argument.

@@ -16,7 +16,7 @@ internal static class WrongValue
             : error.SymbolResult switch
             {
                 OptionResult { Option: { } option, Tokens.Count: 0 } when option.Arity.MinimumNumberOfValues > 0 =>
-                    $"{option.Name} needs a value{Example(option.ValueType, DefaultOf(option))}.",
+                    $"{option.Name} requires a value{Example(option.ValueType, DefaultOf(option))}.",
                 OptionResult { Option: { } option } result => Describe(option.Name, option.ValueType, DefaultOf(option), result.Tokens),
                 ArgumentResult { Argument: { } argument } result => Describe(argument.Name, argument.ValueType, null, result.Tokens),
                 _ => null,

@@ -26,7 +26,7 @@ export class Denial extends Error {}
 /** Returns the body of a reply, or throws the server's sentence. */
 export async function bodyOf<T>(reply: Reply<T>): Promise<T> {
   const { data, error, response } = await reply.catch(() => {
-    throw new Error("The console does not respond. If its node is down, open the console of another one.");
+    throw new Error("The console does not respond. If its node is down, open the console on another node.");
   });
   if (response.status === 401) void queries.invalidateQueries({ queryKey: ["session"] });
   if (!response.ok)

@@ -43,4 +43,7 @@ export const plural = (count: number, noun: string) => `${asCount(count)} ${noun
 /** CatchingUp becomes "Catching up". */
 export const asWords = (name: string) => name.replace(/\B[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 
+/** Formats the status of a group or queue. The API reports a paused one as Held. */
+export const asStatus = (condition: string) => (condition === "Held" ? "Paused" : asWords(condition));
+
 export const sumOf = <T>(items: T[], part: (item: T) => Amount) => items.reduce((sum, item) => sum + (part(item) ?? 0), 0);

@@ -22,16 +22,16 @@ const operations: Acl["operation"][] = [
   "All",
 ];
 const quotaKeys: Record<string, string> = {
-  producer_byte_rate: "Produced bytes a second",
-  consumer_byte_rate: "Consumed bytes a second",
-  request_percentage: "Percent of a thread",
-  controller_mutation_rate: "Partition changes a second",
-  connection_creation_rate: "Connections a second",
-  partition_limit: "Partitions of a tenant, in the whole cluster",
-  group_limit: "Groups of a tenant",
-  offset_limit: "Committed offsets of a tenant",
-  producer_limit: "Producers of a tenant's partitions",
-  transactional_id_limit: "Transactional ids of a tenant",
+  producer_byte_rate: "Produced bytes/s",
+  consumer_byte_rate: "Consumed bytes/s",
+  request_percentage: "Request time (% of a thread)",
+  controller_mutation_rate: "Partition changes/s",
+  connection_creation_rate: "Connections/s",
+  partition_limit: "Tenant partitions (cluster-wide)",
+  group_limit: "Tenant groups",
+  offset_limit: "Tenant committed offsets",
+  producer_limit: "Tenant producers",
+  transactional_id_limit: "Tenant transactional ids",
 };
 
 const ruleOf = ({ permission, operation, type, name, pattern, host }: Acl) =>
@@ -110,7 +110,7 @@ function Acls() {
   if (isOff && !query.data)
     return (
       <Card title="ACLs">
-        <p className="empty">Every user may do everything. To use ACLs, set authorizer.class.name on the nodes.</p>
+        <p className="empty">Authorization is disabled. To enable ACLs, set authorizer.class.name on the nodes.</p>
       </Card>
     );
   const deletion = (acl: Acl) => (
@@ -121,7 +121,7 @@ function Acls() {
         confirm={acl.principal}
         send={() => api.POST("/api/acls/deletions", { body: acl })}
       >
-        <Notice tone="warn">This rule ends at once, also for open connections.</Notice>
+        <Notice tone="warn">This takes effect immediately, including for open connections.</Notice>
       </Change>
     </Opener>
   );
@@ -173,7 +173,7 @@ export function AddAcl() {
       preview={(field) => ({ subject: `ACL of ${aclOf(field).principal}`, now: null, after: ruleOf(aclOf(field)) })}
       send={(field) => api.POST("/api/acls", { body: aclOf(field) })}
     >
-      <Field label="User" name="user" required hint="* stands for all users." />
+      <Field label="User" name="user" required hint="* matches all users." />
       <div className="pair">
         <Select label="Permission" name="permission" options={["Allow", "Deny"]} />
         <Select label="Operation" name="operation" options={operations} />
@@ -247,13 +247,13 @@ function SetQuota({ quotas }: { quotas: Schemas["QuotaRow"][] }) {
         send={(field) => api.POST("/api/quotas", { body: quotaOf(field) })}
       >
         <p className="muted">
-          Name a user, a client id or both; for connections, an address. * stands for each one without a quota of its own.
+          Specify a user, a client id or both. For a connection quota, specify an IP address. * sets the default quota.
         </p>
         <div className="pair">
           <Field label="User" name="user" />
           <Field label="Client id" name="client" />
           <Select label="Quota" name="key" options={quotaKeys} />
-          <Field label="Limit on each broker" name="rate" type="number" min={0} step="any" required />
+          <Field label="Limit per broker" name="rate" type="number" min={0} step="any" required />
           <Field label="Address" name="ip" />
         </div>
       </Change>

@@ -40,12 +40,12 @@ export function Broker({ broker }: { broker: number }) {
                 Replicas: asCount(details.replicaCount),
                 Leaders: asCount(details.leaderCount),
                 "Out of sync": asCount(details.outOfSyncCount),
-                "Role in the quorum": !voter ? "–" : voter.isLeader ? "Leader" : "Follower",
+                "Quorum role": !voter ? "–" : voter.isLeader ? "Leader" : "Follower",
               }}
             />
             {!!points?.length && <Traffic points={points} />}
             <Toggles
-              label="Views of the broker"
+              label="Broker views"
               options={{ replicas: "Replicas", disks: "Disks", settings: "Settings" }}
               value={tab}
               onChange={(value) => setParameters({ tab: value, search: "" })}
@@ -94,7 +94,7 @@ function Replicas({ replicas, replicaCount }: Schemas["BrokerDetails"]) {
           ],
         ]}
       />
-      {replicaCount > replicas.length && <p className="footer">The list leaves out the smallest replicas.</p>}
+      {replicaCount > replicas.length && <p className="footer">The list omits the smallest replicas.</p>}
     </>
   );
 }

@@ -32,7 +32,7 @@ export function DeadLetters() {
         <Live query={topics}>
           {(names) => {
             const topic = chosen || names[0];
-            if (!topic) return <p className="empty">No dead-letter topics. Those of queues, exchanges and frameworks appear here.</p>;
+            if (!topic) return <p className="empty">No dead-letter topics. Queues, exchanges and frameworks can each have one.</p>;
             return (
               <>
                 <div className="toolbar">
@@ -98,12 +98,12 @@ export function Redrive({ topic, selection }: { topic: string; selection: Select
   const params = { path: { topic }, query: { ...selection, target: target || undefined } };
   return (
     <Planned
-      verb="Send back"
+      verb="Start redrive"
       inputs={[params]}
       plan={(signal) => api.GET("/api/dead-letters/{topic}/redrive", { params, signal })}
       apply={() => api.POST("/api/dead-letters/{topic}/redrive", { params })}
       show={({ deadLetters }) => (
-        <Table label="Preview" rows={deadLetters ?? []} columns={letterColumns} empty="Nothing is left to send back." />
+        <Table label="Preview" rows={deadLetters ?? []} columns={letterColumns} empty="Nothing is left to redrive." />
       )}
     >
       <Field

@@ -18,7 +18,7 @@ export function Exchanges() {
       <Live query={useLive(["exchanges"], () => api.GET("/api/exchanges"))}>
         {(exchanges) =>
           exchanges.length === 0 ? (
-            <p className="card empty">No exchanges. Clients of RabbitMQ declare them, and a topic with exchange.type is one, too.</p>
+            <p className="card empty">No exchanges. Declare one with a RabbitMQ client, or create a topic with exchange.type.</p>
           ) : (
             exchanges.filter((one) => matches(one.name)).map((one) => <Routes key={`${one.declared?.vhost},${one.name}`} exchange={one} />)
           )

@@ -18,7 +18,9 @@ export function FanOut({ name, topics }: { name: string; topics: string[] }) {
       plan={(signal) => api.GET("/api/group/fan-out", { params: { query }, signal })}
       apply={(_, field) => api.POST("/api/group/fan-out", { params: { query: { ...query, partitions: Number(field("partitions")) } } })}
     >
-      <p>The cluster copies the unread records to a wider topic, so that more consumers can drain them. Each key keeps its order.</p>
+      <p>
+        The cluster copies the backlog to a topic with more partitions, so that more consumers can drain it. Per-key order is preserved.
+      </p>
       <Select label="Topic" options={topics} value={topic} onChange={(event) => setTopic(event.target.value)} />
       <Field label="Partitions" name="partitions" type="number" min={1} required hint="One for each consumer that you will start." />
     </Planned>
@@ -42,7 +44,7 @@ export function FinishFanOut(query: Backlog) {
         )
       }
     >
-      <p>This moves the group past its backlog, and releases it.</p>
+      <p>This moves the group past its backlog, and resumes it.</p>
     </Planned>
   );
 }
@@ -54,9 +56,9 @@ export function CancelFanOut(query: Backlog) {
       verb="Cancel fan-out"
       confirm={query.name}
       send={() => api.DELETE("/api/group/fan-out", { params: { query } })}
-      preview={() => ({ subject: `Group ${query.name}`, now: "held", after: "released where it is" })}
+      preview={() => ({ subject: `Group ${query.name}`, now: "paused", after: "resumed at its current offsets" })}
     >
-      <p>The group then reads its whole backlog, also the records that the other consumers have already handled.</p>
+      <p>The group then reads its whole backlog, including the records that the other consumers have already handled.</p>
     </Change>
   );
 }

@@ -2,7 +2,7 @@ import { Link } from "wouter";
 import { queuePath, topicPath } from "../address";
 import { type Schemas, api, useLive, useOnce } from "../api";
 import { visible } from "../bytes";
-import { asCount, asDuration, asRate, asTime, asWords, withTimes } from "../format";
+import { asCount, asDuration, asRate, asTime, asStatus, withTimes } from "../format";
 import { GroupActions } from "./GroupActions";
 import { kindOf } from "./Groups";
 import { toneOf } from "./Queues";
@@ -48,7 +48,7 @@ export function Group({ name }: { name: string }) {
         {({ group, members, partitions }) => (
           <>
             <Notice tone={toneOf(group)}>
-              <h2>{asWords(group.condition)}</h2>
+              <h2>{asStatus(group.condition)}</h2>
               <p>{visible(withTimes(group.verdict))}</p>
               {group.nextCommand && (
                 <p>
@@ -126,7 +126,7 @@ function History({ name }: { name: string }) {
           <Table
             label="History"
             rows={changes.toReversed()}
-            empty="No offset has moved yet."
+            empty="No offset changes yet."
             columns={[
               ["Time", (change) => asTime(change.timeMs)],
               ["Change", (change) => <Badge tone={change.kind === "Commit" ? "plain" : "warn"}>{change.kind}</Badge>],

@@ -10,7 +10,7 @@ import { Planned, PositionField, showMoves } from "../parts/plans";
 export function GroupActions({ details: { group, isHeld } }: { details: Schemas["GroupDetails"] }) {
   const { name } = group;
   const params = { query: { name } };
-  const verb = isHeld ? "Release" : "Hold";
+  const verb = isHeld ? "Resume" : "Pause";
   return (
     <>
       {isHeld !== null && (
@@ -72,15 +72,15 @@ export function Hold({ name, isHeld }: { name: string; isHeld: boolean }) {
   const params = { query: { name } };
   return (
     <Planned
-      verb={isHeld ? "Release" : "Hold"}
+      verb={isHeld ? "Resume" : "Pause"}
       inputs={[name]}
       plan={(signal) => api.GET("/api/group/hold", { params: { query: { name, isHeld: !isHeld } }, signal })}
       apply={() => (isHeld ? api.DELETE("/api/group/hold", { params }) : api.POST("/api/group/hold", { params }))}
     >
       <p>
         {isHeld
-          ? "The members get their partitions back, and go on from the committed offsets."
-          : "The members keep running, but read nothing until you release the group. You can move its offsets meanwhile."}
+          ? "The members are assigned partitions again, and resume from the committed offsets."
+          : "The members keep running, but read nothing until you resume the group. You can reset its offsets while it is paused."}
       </p>
     </Planned>
   );
@@ -113,7 +113,7 @@ export function Skip({ name, topic, partition }: { name: string; topic: string; 
         value={deadLetters}
         onChange={(event) => setDeadLetters(event.target.value)}
       />
-      {topics.length === 0 && <p>To keep it, first create a topic for dead letters, such as dlq.{topic}.</p>}
+      {topics.length === 0 && <p>To keep it, first create a dead-letter topic, such as dlq.{topic}.</p>}
     </Planned>
   );
 }

@@ -2,7 +2,7 @@ import { Link } from "wouter";
 import { groupPath, queuePath } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
-import { asCount, asDuration, asWords } from "../format";
+import { asCount, asDuration, asStatus } from "../format";
 import { toneOf } from "./Queues";
 import { useQueueNames } from "./queueNames";
 import { Table } from "../parts/Table";
@@ -13,7 +13,7 @@ export const kindOf = (group: Schemas["GroupRow"]) => (group.type === "share" ? 
 
 export function Groups() {
   return (
-    <Page title="Groups" actions={<Link href="/queues">Share groups are among the queues</Link>}>
+    <Page title="Groups" actions={<Link href="/queues">See Queues for share groups</Link>}>
       <div className="card">
         <GroupList />
       </div>
@@ -44,7 +44,7 @@ export function GroupList({ topic }: { topic?: string }) {
             rows={groups.filter((group) => matches(group.name) && (topic ? group.topics.includes(topic) : group.type !== "share"))}
             columns={[
               ["Name", linkTo, "prose"],
-              ["Verdict", (group) => <Badge tone={toneOf(group)}>{asWords(group.condition)}</Badge>],
+              ["Status", (group) => <Badge tone={toneOf(group)}>{asStatus(group.condition)}</Badge>],
               ["Lag", (group) => asCount(group.lag), "number"],
               ["Behind by", (group) => asDuration(group.lagSeconds), "number"],
               ["Members", (group) => (ofGroup(group.name) ? "–" : group.members), "number"],

@@ -14,7 +14,7 @@ async function leaveForProvider() {
 async function returnFromProvider() {
   const { code, state } = Object.fromEntries(new URLSearchParams(location.search));
   history.replaceState(null, "", sessionStorage.getItem("page") ?? "/");
-  if (!code || !state) throw new Error("The provider has not logged you in.");
+  if (!code || !state) throw new Error("The SSO provider did not log you in.");
   await bodyOf(api.PUT("/api/session/openid", { body: { code, state } }));
 }
 
@@ -55,9 +55,9 @@ export function Login({ session: { kind, hasOpenId, cluster } }: { session: Sche
         <p className="muted">
           {kind === "Token"
             ? "The token is after the # in the address that logctl console has printed."
-            : "Log in as a user of the cluster. You get the same rights as in any client."}
+            : "Log in as a cluster user. You have the same permissions as in any client."}
         </p>
-        {!isSecureContext && <Notice tone="warn">This connection is not encrypted, so others could take over your login.</Notice>}
+        {!isSecureContext && <Notice tone="warn">This connection is not encrypted, so others could steal your credentials.</Notice>}
         {kind === "Password" && <Field label="User" name="user" autoComplete="username" required autoFocus />}
         {kind !== "OpenId" && (
           <>

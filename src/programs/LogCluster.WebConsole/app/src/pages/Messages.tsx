@@ -125,10 +125,10 @@ function Export({ topic, query: { text = "", partition, ...query } }: { topic: s
   return (
     <div className="stack">
       <p>
-        The file has the committed records{partition != null && ` of partition ${partition}`}
+        The file contains the committed records{partition != null && ` of partition ${partition}`}
         {text && " that match your search"}, one on each line. <code>logctl produce --format jsonl</code> reads it.
       </p>
-      <PositionField label="Begin at" value={from} onChange={setFrom} />
+      <PositionField label="Start at" value={from} onChange={setFrom} />
       <Field
         label="Number of records"
         type="number"

@@ -55,7 +55,7 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
     failed.length > 0
       ? ["bad", "The cluster needs attention"]
       : checks.some((check) => check.isDenied)
-        ? ["plain", "You may see only a part of this cluster"]
+        ? ["plain", "Your permissions cover only part of this cluster"]
         : findings.length > 0
           ? ["warn", "The cluster is healthy, with warnings"]
           : ["good", "The cluster is healthy"];
@@ -77,7 +77,7 @@ function Summary({ checks }: { checks: Schemas["CheckRow"][] }) {
         </ul>
       )}
       {failed.some((check) => check.area === "brokers") && (
-        <p>Start the missing brokers, or read in their logs why they have stopped. They then catch up by themselves.</p>
+        <p>Start the missing brokers, or check their logs to see why they stopped. They catch up automatically.</p>
       )}
     </Notice>
   );
@@ -123,7 +123,7 @@ function Backup() {
         </p>
         {backup.deleted.slice(0, deletedTopicsMax).map(({ id, name, ageSeconds, bytes }) => (
           <p key={id}>
-            {name} ({asSize(bytes)}) is deleted, and can come back as it was {asDuration(ageSeconds)} ago:{" "}
+            {name} ({asSize(bytes)}) was deleted, and can be restored as it was {asDuration(ageSeconds)} ago:{" "}
             <code>logctl restore topic {name}</code>
           </p>
         ))}
@@ -145,9 +145,9 @@ function WithCommand({ text }: { text: string }) {
 export function Traffic({ points }: { points: Schemas["TrafficPoint"][] }) {
   return (
     <div className="charts">
-      <Chart title="Records a second" points={points} format={asRate} lines={{ produced: (point) => point.recordsPerSecond }} />
+      <Chart title="Records/s" points={points} format={asRate} lines={{ produced: (point) => point.recordsPerSecond }} />
       <Chart
-        title="Bytes a second"
+        title="Throughput (bytes/s)"
         points={points}
         format={asSize}
         lines={{ in: (point) => point.bytesInPerSecond, out: (point) => point.bytesOutPerSecond }}
@@ -167,12 +167,7 @@ function ObservedTraffic() {
   const view = useLive(["topics"], () => api.GET("/api/topics")).data;
   const points = useSamples(view && { atMs: view.atMs, rate: view.data?.rate });
   return (
-    <Chart
-      title="Records a second, since you opened this page"
-      points={points}
-      format={asRate}
-      lines={{ produced: (point) => point.rate }}
-    />
+    <Chart title="Records/s, since you opened this page" points={points} format={asRate} lines={{ produced: (point) => point.rate }} />
   );
 }
 
@@ -251,7 +246,7 @@ function Quorum({ voters }: { voters: Schemas["VoterRow"][] }) {
       <Table
         label="Quorum"
         rows={voters}
-        empty="No controller leads."
+        empty="There is no active controller."
         columns={[
           ["Controller", (voter) => <b>{voter.id}</b>],
           ["Role", (voter) => (voter.isLeader ? <Badge tone="good">Leader</Badge> : <Badge>Follower</Badge>)],

@@ -22,7 +22,7 @@ export function Move({ topic, partition, initial }: { topic: string; partition?:
         label="To brokers"
         value={brokers}
         onChange={(event) => setBrokers(event.target.value)}
-        hint={`Name one for each replica, the preferred leader first. In service: ${inService?.join(", ") ?? "…"}`}
+        hint={`List one broker per replica, with the preferred leader first. In service: ${inService?.join(", ") ?? "…"}`}
       />
     </Planned>
   );
@@ -32,7 +32,7 @@ export function CancelMove({ topic }: { topic: string }) {
   const params = { path: { topic } };
   return (
     <Planned
-      verb="Cancel moves"
+      verb="Cancel reassignments"
       inputs={[topic]}
       plan={(signal) => api.GET("/api/topics/{topic}/move/cancellation", { params, signal })}
       apply={() => api.DELETE("/api/topics/{topic}/move", { params })}

@@ -44,9 +44,9 @@ export function Produce({ topic, original }: { topic: string; original?: Schemas
       </label>
       {encodes && (
         <div className="pair">
-          <Field label="Schema of the key" name="keySchema" placeholder="none" defaultValue={original?.keyContent?.schema} />
+          <Field label="Key schema" name="keySchema" placeholder="none" defaultValue={original?.keyContent?.schema} />
           <Field
-            label="Schema of the value"
+            label="Value schema"
             name="valueSchema"
             placeholder="none"
             hint="latest, a subject or an id"

@@ -2,7 +2,7 @@ import { Link } from "wouter";
 import { groupPath, setParameters, topicPath, useParameter } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
-import { asSize, asTime, asWords, withTimes } from "../format";
+import { asSize, asTime, asStatus, withTimes } from "../format";
 import { CloseConnection, QueueActions, SkipMessage } from "./QueueActions";
 import { figures, toneOf } from "./Queues";
 import { Excerpt, RecordDialog } from "./RecordDialog";
@@ -23,7 +23,7 @@ export function Queue() {
         {(queue) => (
           <>
             <Notice tone={toneOf(queue)}>
-              <h2>{asWords(queue.condition)}</h2>
+              <h2>{asStatus(queue.condition)}</h2>
               <p>{visible(withTimes(queue.verdict))}</p>
               {queue.nextCommand && (
                 <p>
@@ -49,7 +49,7 @@ function Consumers({ queue }: Props) {
     <Card title="Consumers">
       <Table
         label="Consumers"
-        empty={queue.figures.consumers ? "You may not see the connections of its consumers." : "No consumers."}
+        empty={queue.figures.consumers ? "You lack permission to see the consumers' connections." : "No consumers."}
         rows={queue.consumers}
         columns={[
           ["Consumer", (row) => visible(row.id), "code"],
@@ -69,11 +69,11 @@ function Messages({ queue: { name, vhost, topics }, group }: Props & { group: st
   const query = useLive(["messages", name, vhost], () => api.GET("/api/queue/messages", { params: { query: { name, vhost } } }));
   const [partition, offset, topic] = useParameter("record").split(":");
   return (
-    <Card title="First messages" actions={topics.length === 1 && <Link href={topicPath(topics[0]!)}>Search, also finished ones</Link>}>
+    <Card title="First messages" actions={topics.length === 1 && <Link href={topicPath(topics[0]!)}>Search all messages</Link>}>
       <Live query={query}>
         {({ messages, isExact }) => (
           <>
-            {!isExact && <Notice tone="plain">The queue may have finished some of these out of order.</Notice>}
+            {!isExact && <Notice tone="plain">Some of these messages may already have been acknowledged out of order.</Notice>}
             <Table
               label="Messages"
               empty="No messages."
@@ -115,7 +115,7 @@ function Bindings({ queue }: Props) {
     <Card title="Bindings">
       <Table
         label="Bindings"
-        empty="Only the default exchange leads here, with the name of the queue as the routing key."
+        empty="Only the default exchange routes to this queue, with the queue name as the routing key."
         rows={queue.bindings}
         columns={[
           ["Exchange", (row) => visible(row.source), "prose"],
@@ -140,7 +140,7 @@ function Declaration({ queue }: Props) {
         rows={[queue]}
         columns={[
           ["Virtual host", (row) => visible(row.vhost) || "none: it is a share group"],
-          ["Kept in", (row) => (row.group ? topics : "memory")],
+          ["Stored in", (row) => (row.group ? topics : "memory")],
           ["Policy", (row) => visible(row.policy ?? "–")],
           ["Arguments", (row) => visible(row.arguments.join(" ")) || "–", "prose"],
         ]}

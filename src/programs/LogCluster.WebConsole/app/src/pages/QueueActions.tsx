@@ -14,7 +14,7 @@ type Named = { name: string; vhost: string };
 
 export function QueueActions({ queue: { name, vhost, group, isHeld } }: { queue: Schemas["QueueRow"] }) {
   const params = { query: { name, vhost } };
-  const verb = isHeld ? "Release" : "Hold";
+  const verb = isHeld ? "Resume" : "Pause";
   return (
     <>
       <Opener label="Publish" title={`Publish to ${name}`} kind="primary">
@@ -30,7 +30,7 @@ export function QueueActions({ queue: { name, vhost, group, isHeld } }: { queue:
           <Opener label="Move" title={`Move the messages of ${name}`}>
             <MoveMessages name={name} vhost={vhost} />
           </Opener>
-          <Opener label="Redrive" title="Send the dead letters back">
+          <Opener label="Redrive" title="Redrive dead letters">
             <RedriveQueue name={name} vhost={vhost} />
           </Opener>
         </>
@@ -110,15 +110,15 @@ export function HoldQueue({ group: name, isHeld }: { group: string; isHeld: bool
   const params = { query: { name } };
   return (
     <Planned
-      verb={isHeld ? "Release" : "Hold"}
+      verb={isHeld ? "Resume" : "Pause"}
       inputs={[name]}
       plan={(signal) => api.GET("/api/group/hold", { params: { query: { name, isHeld: !isHeld } }, signal })}
       apply={() => (isHeld ? api.DELETE("/api/group/hold", { params }) : api.POST("/api/group/hold", { params }))}
     >
       <p>
         {isHeld
-          ? "The consumers get messages again."
-          : "The consumers stay, but get nothing until you release the queue. Publishers go on."}
+          ? "Deliveries to the consumers resume."
+          : "Consumers stay connected, but receive nothing until you resume the queue. Publishers are not affected."}
       </p>
     </Planned>
   );
@@ -198,19 +198,19 @@ export function RedriveQueue(queue: Named) {
   const params = { query: { ...queue, origin: topic || undefined } };
   return (
     <Planned
-      verb="Send back"
+      verb="Start redrive"
       inputs={[params]}
       plan={(signal) => api.GET("/api/queue/redrive", { params, signal })}
       apply={() => api.POST("/api/queue/redrive", { params })}
       show={({ deadLetters }) => (
-        <Table label="Preview" rows={deadLetters ?? []} columns={letterColumns.slice(0, 3)} empty="Nothing is left to send back." />
+        <Table label="Preview" rows={deadLetters ?? []} columns={letterColumns.slice(0, 3)} empty="Nothing is left to redrive." />
       )}
     >
       <Field
         label="Only from"
         value={origin}
         onChange={(event) => setOrigin(event.target.value)}
-        hint="The queue or topic in which they died. With ACLs you must name it."
+        hint="The queue or topic that dead-lettered the messages. Required if ACLs are enabled."
       />
     </Planned>
   );

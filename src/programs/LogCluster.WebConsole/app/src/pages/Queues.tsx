@@ -2,7 +2,7 @@ import { Link } from "wouter";
 import { queuePath } from "../address";
 import { type Schemas, api, useLive } from "../api";
 import { visible } from "../bytes";
-import { asCount, asRate, asTime, asWords } from "../format";
+import { asCount, asRate, asTime, asStatus } from "../format";
 import { CloseConnection, CreateQueue } from "./QueueActions";
 import { type Column, Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
@@ -46,12 +46,12 @@ export function Queues() {
           {(queues) => (
             <Table
               label="Queues"
-              empty="No queues. A queue appears when a client of RabbitMQ declares it, or a share consumer joins it."
+              empty="No queues. A queue appears when a RabbitMQ client declares it, or a share consumer joins it."
               keyOf={queuePath}
               rows={queues.filter((queue) => matches(queue.name)).toSorted((a, b) => Number(b.isProblem) - Number(a.isProblem))}
               columns={[
                 ["Name", (queue) => <Link href={queuePath(queue)}>{visible(queue.name)}</Link>, "prose"],
-                ["Verdict", (queue) => <Badge tone={toneOf(queue)}>{asWords(queue.condition)}</Badge>],
+                ["Status", (queue) => <Badge tone={toneOf(queue)}>{asStatus(queue.condition)}</Badge>],
                 ...figures,
                 ["Virtual host", (queue) => visible(queue.vhost) || <span className="muted">share group</span>],
                 ["Bound to", (queue) => visible(sourcesOf(queue).join(", ")), "prose"],

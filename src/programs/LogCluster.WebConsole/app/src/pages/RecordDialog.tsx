@@ -103,7 +103,7 @@ export function RecordDialog({ path }: { path: Path }) {
                 </Change>
               </Opener>
               {record.origin && (
-                <Opener label="Retry in its origin" kind="primary">
+                <Opener label="Redrive to origin" kind="primary">
                   <Redrive topic={path.topic} selection={{ origin: record.origin, partition: path.partition, offset: path.offset }} />
                 </Opener>
               )}

@@ -28,7 +28,7 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
         form: <Reset name={name} topics={[topic]} partition={partition} position={value} />,
       };
     case "Release":
-      return { label: "Release the group", form: <Hold name={name} isHeld /> };
+      return { label: "Resume the group", form: <Hold name={name} isHeld /> };
     case "FanOut":
       return { label: "Fan out the backlog", form: <FanOut name={name} topics={[topic]} /> };
     case "FinishFanOut":
@@ -45,7 +45,7 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
     case "Move":
       return { label: `Move ${place}`, form: <Move topic={topic} partition={partition} initial={value} /> };
     case "CancelMove":
-      return { label: `Cancel the moves of ${topic}`, form: <CancelMove topic={topic} /> };
+      return { label: `Cancel the reassignments of ${topic}`, form: <CancelMove topic={topic} /> };
     case "ElectUnclean":
       return { label: "Elect leaders anyway", form: <ElectUnclean /> };
     case "CreateTopic":
@@ -57,13 +57,13 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
     case "SkipMessage":
       return { label: "Skip the message", form: <SkipMessage group={name} topic={topic} partition={partition!} /> };
     case "ReleaseQueue":
-      return { label: "Release the queue", form: <HoldQueue group={name} isHeld /> };
+      return { label: "Resume the queue", form: <HoldQueue group={name} isHeld /> };
     case "RedriveQueue":
-      return { label: "Send the dead letters back", form: <RedriveQueue name={name} vhost={value} /> };
+      return { label: "Redrive dead letters", form: <RedriveQueue name={name} vhost={value} /> };
     case "ShowQueue":
       return { label: "Show the queue", href: queuePath({ name, vhost: value }) };
     case "Grant":
-      return { label: "Grant the right", form: <AddAcl /> };
+      return { label: "Grant permission", form: <AddAcl /> };
     case "ShowRecords":
       return { label: "Show the unread records", href: `${topicPath(topic)}?partition=${partition}&from=${value}` };
     case "ShowPartitions":

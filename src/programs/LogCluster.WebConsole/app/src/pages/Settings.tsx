@@ -53,7 +53,7 @@ function Settings({ config, more }: { config: ReturnType<typeof useTopicConfig>;
                 ),
               ],
               ["Value", (row) => <span title={row.value ?? ""}>{row.value === largestLong ? "no limit" : row.shown}</span>, "code"],
-              ["Meaning", (row) => <span className="muted">{meaningOf(row)}</span>, "prose"],
+              ["Description", (row) => <span className="muted">{meaningOf(row)}</span>, "prose"],
               ...more,
             ]}
           />
@@ -122,7 +122,7 @@ export function ChooseDeadLetterTopic({ name }: { name: string }) {
         value={value}
         onChange={(event) => setValue(event.target.value.trim())}
         required
-        hint="The waiting letters go there, too. The cluster then writes them with your rights."
+        hint="Pending dead letters also go to this topic. The cluster writes them with your permissions."
       />
     </Planned>
   );
@@ -136,7 +136,10 @@ export function TakeOver(query: { name: string; isExchange: boolean }) {
       plan={(signal) => api.GET("/api/takeover", { params: { query }, signal })}
       apply={() => api.POST("/api/takeover", { params: { query } })}
     >
-      <p>The work then runs with your rights, and counts in your quota. It waits if you lose a right, so do this as a user that stays.</p>
+      <p>
+        The work then runs with your permissions, and counts against your quota. It stops if you lose a permission, so use a service
+        account.
+      </p>
     </Planned>
   );
 }

@@ -21,7 +21,7 @@ export function Subjects() {
             <>
               <Table
                 label="Subjects"
-                empty={hasRegistry ? "No subjects." : "This cluster has no schema registry. schema.registry.listener turns it on."}
+                empty={hasRegistry ? "No subjects." : "This cluster has no schema registry. To enable it, set schema.registry.listener."}
                 keyOf={(row) => row.name}
                 rows={subjects}
                 columns={[
@@ -70,7 +70,7 @@ export function Subject({ name }: { name: string }) {
               </pre>
             </Card>
             {difference.length > 0 && (
-              <Card title="Changes since the version before">
+              <Card title="Changes since the previous version">
                 <pre className="schema" tabIndex={0}>
                   {difference.map((line, index) => {
                     const Line = line[0] === "+" ? "ins" : line[0] === "-" ? "del" : "span";

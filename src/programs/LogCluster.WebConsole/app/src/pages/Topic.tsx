@@ -42,7 +42,8 @@ export function Topic({ topic }: { topic: string }) {
     <Page title={topic} parent="Topics" actions={actions}>
       {queues.map((queue) => (
         <Notice key={queue.group} tone="plain">
-          This topic has the messages of the queue <Link href={queuePath(queue)}>{visible(queue.name)}</Link>, also finished ones.
+          This topic stores the messages of the queue <Link href={queuePath(queue)}>{visible(queue.name)}</Link>, including acknowledged
+          messages.
         </Notice>
       ))}
       <Live query={query}>
@@ -53,15 +54,18 @@ export function Topic({ topic }: { topic: string }) {
               <Figures
                 of={{
                   Records: asCount(records),
-                  ...(remoteBytes === null ? { Size: asSize(bytes) } : { "On disk": asSize(bytes), "In the bucket": asSize(remoteBytes) }),
+                  ...(remoteBytes === null ? { Size: asSize(bytes) } : { "On disk": asSize(bytes), "Tiered storage": asSize(remoteBytes) }),
                   Partitions: partitions.length,
-                  Replicas: partitions[0]?.replicas.length,
-                  ...retentionOf(config ?? [], queues.some((queue) => queue.group === topic)),
+                  "Replication factor": partitions[0]?.replicas.length,
+                  ...retentionOf(
+                    config ?? [],
+                    queues.some((queue) => queue.group === topic),
+                  ),
                 }}
               />
             </div>
             <Toggles
-              label="Views of the topic"
+              label="Topic views"
               options={{ messages: "Messages", partitions: "Partitions", groups: "Groups", settings: "Settings" }}
               value={tab}
               onChange={(value) => setParameters({ tab: value, search: "" })}
@@ -81,12 +85,12 @@ export function Topic({ topic }: { topic: string }) {
 
 function retentionOf(config: Schemas["ConfigRow"][], belongsToQueue: boolean) {
   const [policy, time, size] = ["cleanup.policy", "retention.ms", "retention.bytes"].map((key) => config.find((row) => row.key === key));
-  if (!policy || !time || !size) return { Retention: "–", "Limit for a partition": "–" };
+  if (!policy || !time || !size) return { Retention: "–", "Size limit per partition": "–" };
   const [deletes, compacts] = ["delete", "compact"].map((word) => policy.value?.includes(word));
   const unlimited = belongsToQueue ? "Managed by the queue" : "Forever";
   return {
     Retention: deletes && time.value !== "-1" ? `${time.shown}${compacts ? ", compacted" : ""}` : compacts ? "Compacted" : unlimited,
-    "Limit for a partition": deletes && Number(size.value) >= 0 ? asSize(Number(size.value)) : "None",
+    "Size limit per partition": deletes && Number(size.value) >= 0 ? asSize(Number(size.value)) : "None",
   };
 }
 
@@ -96,7 +100,7 @@ function Growth({ topic }: { topic: string }) {
   const points = useLive(["growth", params], () => api.GET("/api/topics/{topic}/traffic", { params }), slowRefreshMs).data?.data;
   return (
     <Chart
-      title="Records a second"
+      title="Records/s"
       points={points ?? []}
       format={asRate}
       lines={{ produced: (point) => point.recordsPerSecond }}
@@ -118,7 +122,7 @@ function Partitions({ topic, partitions }: { topic: string; partitions: Schemas[
   const sizes: Column<Schemas["PartitionRow"]>[] = partitions.some((row) => row.remoteBytes !== null)
     ? [
         ["On disk", (row) => asSize(row.bytes), "number"],
-        ["In the bucket", (row) => asSize(row.remoteBytes), "number"],
+        ["Tiered storage", (row) => asSize(row.remoteBytes), "number"],
       ]
     : [["Size", (row) => asSize(row.bytes), "number"]];
   return (

@@ -68,7 +68,7 @@ export function Topics() {
               columns={columns}
               keyOf={(topic) => topic.name}
               remote={{ ...query, count }}
-              empty={query.search ? "No topic matches." : "There are no topics that you may see. Create the first one."}
+              empty={query.search ? "No topic matches." : "No topics are visible to your user. Create a topic to get started."}
             />
           )}
         </Live>
@@ -104,15 +104,22 @@ export function CreateTopic({ name, config }: { name?: string; config?: string }
         type="number"
         min={1}
         placeholder="default"
-        hint="The most consumers of a group that can read at the same time."
+        hint="The maximum number of consumers in a group that can read in parallel."
       />
-      <Field label="Replicas" name="replicas" type="number" min={1} placeholder="default" hint="The number of brokers that keep a copy." />
+      <Field
+        label="Replication factor"
+        name="replicas"
+        type="number"
+        min={1}
+        placeholder="default"
+        hint="The number of brokers that keep a copy."
+      />
       <Lines
         label="Settings"
         name="config"
         defaultValue={config}
         placeholder="retention.ms=7d"
-        hint="One on each line. The page of the topic explains every key."
+        hint="One per line. The topic's Settings tab describes every setting."
       />
     </Change>
   );

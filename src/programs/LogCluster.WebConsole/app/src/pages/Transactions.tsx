@@ -67,7 +67,7 @@ export function AbortOpen({ id }: { id: string }) {
     <Live query={useOnce(["open transaction", id], (signal) => api.GET("/api/transactions", { signal }))}>
       {(rows) => {
         const open = rows.find((row) => row.id === id && row.state === "Ongoing");
-        return open ? <Abort {...open} /> : <p>This transaction has ended meanwhile.</p>;
+        return open ? <Abort {...open} /> : <p>This transaction has already completed.</p>;
       }}
     </Live>
   );

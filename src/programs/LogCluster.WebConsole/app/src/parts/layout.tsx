@@ -105,7 +105,7 @@ export function Loaded<T>({ query, children }: { query: UseQueryResult<T>; child
       {isSlow && data !== undefined && <Notice tone="warn">A node responds slowly or not at all, so this may be outdated.</Notice>}
       {error && (
         <Notice tone="bad">
-          {error.message} {data !== undefined && `You see the state as of ${asTime(query.dataUpdatedAt)}.`}
+          {error.message} {data !== undefined && `Showing data from ${asTime(query.dataUpdatedAt)}.`}
         </Notice>
       )}
       {data !== undefined
