@@ -75,7 +75,7 @@ public sealed class ContainerImagesTests
     [InlineData("KAFKA_CFG_NUM_PARTITION=3", "", "the nearest known key is num.partitions")]
     [InlineData("KAFKA_NODE_ID_COMMAND=hostname", "", "KAFKA_NODE_ID_COMMAND")]
     [InlineData("KAFKA_INITIAL_CONTROLLERS=1@a:9093:id", "", "AUTO_JOIN_ENABLE")]
-    [InlineData("KAFKA_BROKER_ID=2 KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181", "", "zookeeper.connect belongs to Kafka before version 4")]
+    [InlineData("KAFKA_BROKER_ID=2 KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181", "", "zookeeper.connect is not supported")]
     [InlineData(Roles, "/var/lib/kafka data/meta.properties", "Set log.dirs")]
     [InlineData(
         "PATH=/",

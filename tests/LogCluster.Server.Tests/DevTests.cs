@@ -11,8 +11,8 @@ public sealed class DevTests : IDisposable
     private readonly int _port = RunningNodes.FreePorts();
 
     [Theory]
-    [InlineData(1, "--nodes 3 --dir data", "has the data of a single node")]
-    [InlineData(3, "--nodes 2", "has the data of 3 nodes")]
+    [InlineData(1, "--nodes 3 --dir data", "contains the data of a single node")]
+    [InlineData(3, "--nodes 2", "contains the data of 3 nodes")]
     public async Task Control_C_stops_all_nodes_and_the_next_start_has_their_records(int count, string otherShape, string refusal)
     {
         using var first = Start($"--nodes {count}");
@@ -38,7 +38,7 @@ public sealed class DevTests : IDisposable
         await new Tool("bash", "-c", await dev.ExpectAsync(" -P ")).RunAsync();
         var consume = await dev.ExpectAsync(" -C ");
         Signals.Send(processId, Signals.Kill);
-        await dev.ExpectAsync("Node 3 has ended");
+        await dev.ExpectAsync("Node 3 has exited");
         Assert.Equal("hello, world\n", await new Tool("bash", "-c", consume).OutputAsync());
         Assert.StartsWith("{", await File.ReadAllTextAsync(Path.Combine(_directory, "data/cluster/3.log")), StringComparison.Ordinal);
         dev.PressControlC();

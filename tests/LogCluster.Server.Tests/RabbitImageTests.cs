@@ -108,7 +108,7 @@ public sealed class RabbitImageTests : IDisposable
     {
         Directory.CreateDirectory($"{_directory}/mnesia/rabbit@host");
         Assert.Null(Load(out var fault, Image));
-        Assert.Contains("is data of RabbitMQ", fault, StringComparison.Ordinal);
+        Assert.Contains("contains RabbitMQ data", fault, StringComparison.Ordinal);
         Assert.NotNull(Load(out _, Image, "LOGCLUSTER_LOG_DIRS=/elsewhere"));
     }
 

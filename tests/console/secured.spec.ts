@@ -269,7 +269,7 @@ test("a user gets exactly the rights of its ACLs", async ({ page, browser }) => 
 
   await button(page, "Add ACL").click();
   await submit(page, "Add", { User: "guest", Name: "payments", Host: "10.0.0.7" });
-  await expect.poll(async () => (await read("topics")).text).toContain("ACLs limit guest by host");
+  await expect.poll(async () => (await read("topics")).text).toContain("ACLs restrict guest by host");
   await button(row(page, "ACLs", "payments"), "Delete").click();
   await confirm(page, "Delete ACL", "User:guest");
   await button(row(page, "Users", "guest"), "Delete").click();

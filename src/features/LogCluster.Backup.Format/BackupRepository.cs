@@ -105,7 +105,7 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
         }
         catch (OperationCanceledException e)
         {
-            throw new IOException(stop.IsCancellationRequested ? "the program is stopping" : $"{address} does not answer", e);
+            throw new IOException(stop.IsCancellationRequested ? "the process is stopping" : $"{address} does not respond", e);
         }
     }
 }

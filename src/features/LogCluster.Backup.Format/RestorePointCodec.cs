@@ -37,7 +37,7 @@ internal static class RestorePointCodec
         var bytes =
             output.Length <= BytesMax && plain.Length <= PlainBytesMax
                 ? output.ToArray()
-                : throw new IOException("the state of the cluster is too large for a point");
+                : throw new IOException("the cluster state is too large for a restore point");
         (sign is null ? Magic : SignedMagic).CopyTo(bytes);
         BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(LengthAt), bytes.Length - HeaderBytes);
         BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(ChecksumAt), Crc32C.Compute(bytes.AsSpan(HeaderBytes)));

@@ -88,7 +88,7 @@ public sealed class BackupService
                 _backups.Request(
                     _node.Address.Length > 0
                         ? request.Topics
-                        : throw new InvalidDataException("the backup is off; turn it on with logctl backup start")
+                        : throw new InvalidDataException("the backup is off; enable it with logctl backup start")
                 );
                 return null;
             case BackupAction.List:
@@ -101,7 +101,7 @@ public sealed class BackupService
                 return null;
             case BackupAction.Restore:
                 response.Restore = await _restores.BeginAsync(request);
-                return $"began to restore {Excerpt.OfNames(response.Restore.Items.ConvertAll(item => item.Name))}";
+                return $"started restoring {Excerpt.OfNames(response.Restore.Items.ConvertAll(item => item.Name))}";
             case BackupAction.DescribeRestore:
                 response.Restore = _restores.Report;
                 return null;
@@ -110,7 +110,7 @@ public sealed class BackupService
                 return "cancelled the restore";
             case BackupAction.Release:
                 await _restores.ReleaseAsync(request.Topics);
-                return $"released the restored records of {Excerpt.OfNames(request.Topics)}";
+                return $"resumed retention for the restored {Excerpt.OfNames(request.Topics)}";
             default:
                 throw new ArgumentOutOfRangeException(nameof(action));
         }
@@ -123,9 +123,9 @@ public sealed class BackupService
     {
         var address = request.Address.Length > 0 ? request.Address : _node.Address;
         if (address.Length == 0)
-            throw new InvalidDataException("the backup needs an address: s3://BUCKET/PREFIX, or a directory");
+            throw new InvalidDataException("the backup requires an address: s3://BUCKET/PREFIX, or a directory");
         if (request.Key.Length is > 0 and < KeyLengthMin)
-            throw new InvalidDataException($"the key needs at least {KeyLengthMin} characters");
+            throw new InvalidDataException($"the key requires at least {KeyLengthMin} characters");
         if ((request.Include ?? request.Exclude) is not null && !_node.IsFinalized)
             throw new InvalidDataException("--include and --exclude require a finalized upgrade; run logctl cluster finalize");
         var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");

@@ -128,7 +128,7 @@ public sealed class QueueNode : ILinkReceiver
     public async Task DrainAsync()
     {
         _isDraining = true;
-        _frontend.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node stops")));
+        _frontend.Connections.All.ForEach(open => open.PostClose(new(ReplyCode.ConnectionForced, "the node is stopping")));
         for (var endMs = _node.MonotonicMs + DrainMsMax; _frontend.Connections.All.Count > 0 && _node.MonotonicMs < endMs; )
             await _node.PauseAsync(10);
         await _leaders.DrainAsync();

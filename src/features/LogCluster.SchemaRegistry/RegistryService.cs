@@ -74,13 +74,13 @@ public sealed partial class RegistryService
         _cache = new(node);
         _writer = new(node, _cache);
         _parsed = new(node.Runtime.Budgets.Schemas, node.Runtime.Time);
-        _calls = meter?.CreateCounter<long>("logcluster.registry.calls", null, "Calls of the schema registry, by their HTTP status.");
+        _calls = meter?.CreateCounter<long>("logcluster.registry.calls", null, "Schema registry requests, by HTTP status.");
         _calls?.Add(0, LabelOf(200));
         meter?.CreateObservableGauge(
             "logcluster.registry.schemas",
             () => (long)(_cache.Published?.Ids.Count ?? 0),
             null,
-            "Schemas in this node's copy of the registry, as of its last call."
+            "Schemas in this node's registry cache, as of its last request."
         );
     }
 
@@ -134,7 +134,7 @@ public sealed partial class RegistryService
         reply ??= RegistryReply.Failure(
             RegistryError.StoreFailed,
             _node.Topic is null
-                ? $"{RegistryCall.Topic} cannot be created. It needs as many brokers as offsets.topic.replication.factor says."
+                ? $"{RegistryCall.Topic} cannot be created. It requires as many brokers as offsets.topic.replication.factor specifies."
                 : $"This node cannot read {RegistryCall.Topic} from its leader."
         );
         _calls?.Add(1, LabelOf(reply.Value.Status));
@@ -259,7 +259,7 @@ public sealed partial class RegistryService
         if (hasRival)
             return RegistryReply.Failure(
                 RegistryError.NotPermitted,
-                $"Another registry still runs: the group {_node.Config.SchemaRegistryGroupId} has members. Stop it first."
+                $"Another registry is still running: the group {_node.Config.SchemaRegistryGroupId} has members. Stop it first."
             );
         var (context, reply) = (decided?.Context, decided?.Reply ?? Unconfirmed);
         var isCommitted = await _writer.TryCommitAsync(state =>

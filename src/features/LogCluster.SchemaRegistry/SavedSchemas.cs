@@ -90,7 +90,7 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
                 ? !known.Schema.Source.IsEquivalentTo(schema.Source)
                 : present.Retired.GetValueOrDefault(schema.Id, schema.Digest) != schema.Digest
         )
-            throw new InvalidDataException($"the id {schema.Id} of {version.Subject} means another schema in this cluster");
+            throw new InvalidDataException($"the id {schema.Id} of {version.Subject} identifies another schema in this cluster");
         if (isTarget && taken is not null && taken.Schema.Id != schema.Id)
             throw new InvalidDataException($"version {version.Version} of {version.Subject} is another schema in this cluster");
         return isTarget ? taken is null : present.UsersOf(new(schema.Id)).All(user => user.Subject != version.Subject);

@@ -83,7 +83,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, Access? pro
         }
 
         if (SchemaTag.Find(bytes.Span, header) is not { } tag)
-            return $"has no id of a schema, which the topic {topic} demands.";
+            return $"has no schema id, which the topic {topic} requires.";
         ref var last = ref isKey ? ref _lastOfKeys : ref _lastOfValues;
         if (last.Schema is null || last.Tag.Id != tag.Id || last.Tag.Guid != tag.Guid)
             last = (tag, Find(tag, isKey));
@@ -119,7 +119,7 @@ internal sealed class SchemaCheck(string topic, SchemaDemand demand, Access? pro
         }
         catch (SchemaException e)
         {
-            return $"does not fit its schema {schema.Id}. {e.Message}";
+            return $"does not match its schema {schema.Id}. {e.Message}";
         }
         finally
         {

@@ -12,11 +12,11 @@ public sealed record RecordRemoval(RemovalCause Cause, long FromOffset, long End
         {
             RemovalCause.Time => "their timestamps were older than retention.ms",
             RemovalCause.Size => "the log was larger than retention.bytes",
-            RemovalCause.Request => "a client asked for it with DeleteRecords",
+            RemovalCause.Request => "a client requested it with DeleteRecords",
             RemovalCause.Leader => "the leader had removed them",
             RemovalCause.Compaction => "compaction keeps only the last record of each key",
-            RemovalCause.Space => "their queue had finished them, and the disk was short of space",
-            _ => "the node was done with them",
+            RemovalCause.Space => "they were acknowledged, and disk space was low",
+            _ => "the node no longer needed them",
         };
 }
 

@@ -18,6 +18,6 @@ public sealed class AllowedHosts(IReadOnlyList<string> names)
             || IPAddress.TryParse(host, out _)
             || names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase)
             ? null
-            : $"This port does not serve the name {host}. Add it to logcluster.console.hosts.";
+            : $"This port does not serve the host name {host}. Add it to logcluster.console.hosts.";
     }
 }

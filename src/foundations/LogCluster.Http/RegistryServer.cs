@@ -71,7 +71,7 @@ public sealed class RegistryServer(
     public ValueTask DisposeAsync() => _server.DisposeAsync();
 
     private static RegistryReply Unauthorized { get; } =
-        RegistryReply.Failure(RegistryError.Unauthorized, "Unauthorized. Log in as a user of the cluster.");
+        RegistryReply.Failure(RegistryError.Unauthorized, "Unauthorized. Authenticate as a cluster user.");
 
     private static async Task SendAsync(HttpContext context, RegistryReply reply)
     {
@@ -83,7 +83,7 @@ public sealed class RegistryServer(
     }
 
     private RegistryReply? RefusalOf(HttpContext context) =>
-        CrossSite.IsFromPage(context.Request) ? RegistryReply.Failure(RegistryError.Forbidden, "Pages in a browser may not call this API.")
+        CrossSite.IsFromPage(context.Request) ? RegistryReply.Failure(RegistryError.Forbidden, "This API rejects requests from web pages.")
         : HttpCaller.Of(context).Principal != Principal.Anonymous ? null
         : !admitsStrangers() ? Unauthorized
         : _server.IsOnLoopback && hosts.RefusalOf(context.Request) is { } refusal

@@ -92,7 +92,7 @@ public sealed class BrokerClient : IDisposable
             if (dialer.Login is not { } login)
                 return client;
             using var abort = deadline.Token.Register(() =>
-                client.Break(new IOException($"Cannot log in to {broker} within {timeout.TotalMilliseconds} ms."))
+                client.Break(new IOException($"Cannot authenticate to {broker} within {timeout.TotalMilliseconds} ms."))
             );
             await client.LogInAsync(login, timeout);
             return client;
@@ -282,7 +282,7 @@ public sealed class BrokerClient : IDisposable
             pending.Fail(reason);
     }
 
-    public void Dispose() => Break(new IOException($"The connection to {Remote} was closed here."));
+    public void Dispose() => Break(new IOException($"The connection to {Remote} was closed locally."));
 
     private sealed class LoginCalls(BrokerClient client) : ILoginCalls
     {

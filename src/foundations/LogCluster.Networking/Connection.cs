@@ -305,7 +305,7 @@ public sealed partial class Connection : IDisposable
                 using var frame = received;
                 Volatile.Write(ref _sessionFrames, _sessionFrames + 1);
                 if (NeedsLogin && !protocol.PrecedesLogin(frame))
-                    throw new InvalidFrameException("The client sent a frame without a login.");
+                    throw new InvalidFrameException("The client sent a frame before authenticating.");
                 await session.ReceiveAsync(frame.Memory);
             }
         }

@@ -172,7 +172,9 @@ public sealed partial class ConnectionServer(
     {
         try
         {
-            using (TryLendPlace() ?? throw new InvalidFrameException("The clients have used up their share of the open files."))
+            using (
+                TryLendPlace() ?? throw new InvalidFrameException("Client connections have exhausted their share of the open file limit.")
+            )
             using (time.CreateTimer(_ => channel.Dispose(), null, ProxyHeaderTimeMax, Timeout.InfiniteTimeSpan))
                 await network.RunOnLoopAsync(channel.ReceiveProxyHeaderAsync);
             pauses.Extend(Admit(name, channel, sessions));

@@ -39,7 +39,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
         if (known.Count == 0)
             throw entry.LookUp.IsCompleted
                 ? new SocketException((int)entry.Error)
-                : new SocketException((int)entry.Error, "The name server has not responded yet");
+                : new SocketException((int)entry.Error, "The DNS server has not responded yet");
         var (address, connection) = await new AddressRace<T>(connect, time).RunAsync(
             () => entry.Addresses.Union(known, StringComparer.Ordinal).OrderBy(address => address != entry.LastReached),
             cancellation

@@ -95,10 +95,10 @@ public interface IFrameChannel : IDisposable
     /// Reads a <see cref="ProxyHeader"/> before TLS and frames, whose client becomes <see cref="Remote"/>. Throws
     /// <see cref="IOException"/>.
     /// </summary>
-    Task ReceiveProxyHeaderAsync() => throw new InvalidFrameException("this network carries no PROXY protocol");
+    Task ReceiveProxyHeaderAsync() => throw new InvalidFrameException("this network does not support the PROXY protocol");
 
     /// <summary>Switches to TLS before the first frame. Throws <see cref="IOException"/>.</summary>
-    Task SecureAsync(TlsHandshake handshake) => throw new LoginException("This network carries no TLS.");
+    Task SecureAsync(TlsHandshake handshake) => throw new LoginException("This network does not support TLS.");
 
     /// <summary>
     /// Returns the next frame; null when the peer closed the connection. The caller disposes the buffer. Throws

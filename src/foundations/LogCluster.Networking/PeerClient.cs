@@ -89,7 +89,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
         }
 
         client.Dispose();
-        throw new IOException($"The connection to {address} was closed here.");
+        throw new IOException($"The connection to {address} was closed locally.");
     }
 
     /// <summary>

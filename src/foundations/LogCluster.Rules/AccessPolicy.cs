@@ -34,7 +34,7 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
         if (SuperUsers.Contains(caller.Principal))
             return new(true, "the user is in super.users");
         if (acls is null)
-            return new(false, "only super.users pass until this node has loaded the ACLs");
+            return new(false, "only super.users are authorized until this node has loaded the ACLs");
         if (acls.Find(caller, operation, resource) is { } rule)
             return new(rule.Permission == PermissionType.Allow, "an ACL says so", rule);
         if (IsForAdministrator)

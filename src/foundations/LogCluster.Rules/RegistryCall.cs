@@ -29,9 +29,9 @@ public sealed record RegistryCall(string Method, string Target, ReadOnlyMemory<b
 public readonly record struct RegistryReply(int Status, ReadOnlyMemory<byte> Body)
 {
     public static RegistryReply TooLarge =>
-        Failure(RegistryError.BodyTooLarge, $"A call may have at most {RegistryCall.BodyBytesMax} bytes.");
+        Failure(RegistryError.BodyTooLarge, $"A request may have at most {RegistryCall.BodyBytesMax} bytes.");
 
-    public static RegistryReply Busy => Failure(RegistryError.TooManyCalls, "Too many large calls are under way. Try again.");
+    public static RegistryReply Busy => Failure(RegistryError.TooManyCalls, "Too many large requests are in progress. Retry later.");
 
     public static RegistryReply Of(JsonNode json) => new(200, RegistryCall.BytesOf(json));
 

@@ -36,7 +36,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
                     null or "" or AvroFormat => AvroFormat,
                     var other => other,
                 },
-                json.Find("schema")?.AsText() ?? throw new SchemaException("The field \"schema\" must have the schema, as a string."),
+                json.Find("schema")?.AsText() ?? throw new SchemaException("The field \"schema\" must contain the schema, as a string."),
                 json.Find("references") is { ValueKind: not JsonValueKind.Null } list
                     ? list.EnumerateArray().Select(ReferenceOf).ToArray()
                     : []
@@ -157,7 +157,7 @@ public sealed record SchemaSource(string Format, string Text, IReadOnlyList<Sche
     private static SchemaReference ReferenceOf(JsonElement json) =>
         (json.Find("name")?.AsText(), json.Find("subject")?.AsText(), json.Find("version")?.AsInt()) is ({ } name, { } subject, { } version)
             ? new(name, subject, version)
-            : throw new SchemaException("A reference needs a name, a subject and a version.");
+            : throw new SchemaException("A reference requires a name, a subject and a version.");
 }
 
 /// <summary>Another schema that a schema uses.</summary>

@@ -21,7 +21,7 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
     {
         var name = settings.SecurityProtocol ?? SecurityProtocol.Plaintext.Name;
         var protocol = SecurityProtocol.Find(name)
-            ?? throw new InvalidDataException($"security.protocol is {name}; there are {string.Join(", ", SecurityProtocol.All)}.");
+            ?? throw new InvalidDataException($"security.protocol is {name}; valid values are {string.Join(", ", SecurityProtocol.All)}.");
         settings.RefuseJavaClasses();
         return new(
             protocol.HasTls ? new TlsContext(settings, time) : null,

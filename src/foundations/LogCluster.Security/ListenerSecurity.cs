@@ -47,11 +47,11 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
             if (_admitted is not { } identity)
             {
                 var isOverdue = listener.Time.GetElapsedTime(_acceptedAt) > listener.LoginTimeMax;
-                return isOverdue ? "it did not finish its handshake and login in time" : null;
+                return isOverdue ? "it did not complete its handshake and authentication in time" : null;
             }
 
             if (identity.IsDeleted?.Invoke() == true)
-                _endReason = $"the credentials with which {identity.Principal} logged in were deleted";
+                _endReason = $"the credentials with which {identity.Principal} authenticated were deleted";
             if (_hasSessionProtocol && _session!.HasExpired)
                 _endReason = $"the session of {identity.Principal} has expired";
             return _endReason;
@@ -81,7 +81,7 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
                 return null;
             if (_endReason is { } endReason)
             {
-                await RefuseAsync($"The connection ends, because {endReason}.");
+                await RefuseAsync($"The connection is closed, because {endReason}.");
                 return new(Response: null, IsLast: true);
             }
 

@@ -40,7 +40,7 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
     public async Task<OpenIdGrant> CompleteAsync(OpenIdAttempt attempt, string code, string state)
     {
         if (!CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(state), Encoding.UTF8.GetBytes(attempt.State)))
-            throw new LoginException("This login began in another browser or tab. Log in again.");
+            throw new LoginException("This login was started in another browser or tab. Log in again.");
         var tokens = await RequestAsync(
             ("grant_type", "authorization_code"),
             ("code", code),
@@ -85,9 +85,9 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
         if (_endpoints is { } known)
             return known;
         var source = new Uri($"{settings.Issuer.TrimEnd('/')}/.well-known/openid-configuration");
-        var description = await new IdentityProvider("the description of the provider", source).ReadAsync();
+        var description = await new IdentityProvider("the provider's discovery document", source).ReadAsync();
         if (FieldOf(description, "issuer") != settings.Issuer)
-            throw new LoginException("The provider describes another issuer than the configured one. A slash at the end counts.");
+            throw new LoginException("The provider reports another issuer than the configured one. Check for a trailing slash.");
         return _endpoints = new(
             AddressOf("authorization_endpoint"),
             new("the token from the provider", AddressOf("token_endpoint")),
@@ -118,7 +118,7 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
-            throw new LoginException("The provider's response is not the JSON of OpenID Connect.");
+            throw new LoginException("The provider's response is not valid OpenID Connect JSON.");
         }
     }
 

@@ -240,7 +240,7 @@ public sealed class S3Store(S3Address location) : IObjectStore
                 _credentials.Value.OnRejected();
 
             // The text of a refusal may quote the request with its key id, so only the code is passed on.
-            throw new IOException($"{location} answers {e.ErrorCode} ({(int)e.StatusCode})", e);
+            throw new IOException($"{location} responded with {e.ErrorCode} ({(int)e.StatusCode})", e);
         }
         catch (Exception e)
             when (e is AmazonServiceException or AmazonClientException or HttpRequestException or TimeoutException or WebException)

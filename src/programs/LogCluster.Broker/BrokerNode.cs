@@ -139,7 +139,7 @@ public sealed class BrokerNode(
         get
         {
             if (_failed.Task.IsFaulted)
-                return [$"The node cannot go on: {_failed.Task.Exception.InnerException?.Message}"];
+                return [$"The node cannot continue: {_failed.Task.Exception.InnerException?.Message}"];
             if (_isStopping)
                 return ["The node is stopping."];
             if (!_isStarted || _replicas is null || _storage is null)
@@ -149,11 +149,11 @@ public sealed class BrokerNode(
                 .. _service is { IsFenced: true } ? ["The controller has fenced this broker."] : Array.Empty<string>(),
                 .. _stalls?.Reasons ?? [],
                 // The broker gave up its leaderships. A rolling update that went on now could leave too few replicas in sync.
-                .. _storage.Full.Select(directory => $"The disk of {directory} is full: its partitions take no more records."),
+                .. _storage.Full.Select(directory => $"The disk of {directory} is full: its partitions reject writes."),
                 // Other brokers lead the partitions of a directory that failed, and this node serves the rest.
                 .. _replicas
                     .Partitions.All.Where(partition => partition.Log.IsFailed && !partition.IsOffline)
-                    .Select(partition => $"The log of {partition.TopicPartition} takes no more records."),
+                    .Select(partition => $"The log of {partition.TopicPartition} rejects writes."),
             ];
         }
     }
@@ -175,9 +175,9 @@ public sealed class BrokerNode(
         {
             _ when _discovery?.WaitReason is { } reason => reason.TrimEnd('.'),
             ({ } service, _) => service.MissingForStart,
-            _ when _discovery is not null && _quorum is not null => "it waits until the new controllers have become voters",
+            _ when _discovery is not null && _quorum is not null => "it is waiting for the new controllers to become voters",
             (_, { } recovery) => $"it has recovered {recovery.OpenCount} of {recovery.Count} logs in {recovery.Directory}",
-            _ => "it opens its log directories",
+            _ => "it is opening its log directories",
         };
 
     /// <summary>
@@ -364,7 +364,7 @@ public sealed class BrokerNode(
 
     private IObjectStore OpenStore(BucketAddress address) =>
         address.S3 is { } location
-            ? OpenS3?.Invoke(location) ?? throw new InvalidDataException("This program has no client for S3; use a directory.")
+            ? OpenS3?.Invoke(location) ?? throw new InvalidDataException("This binary has no S3 client; use a directory.")
             : new DirectoryStore(disk, address.Directory!);
 
     private ReservedDisk CreateDisk()

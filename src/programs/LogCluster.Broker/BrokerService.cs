@@ -93,13 +93,13 @@ internal sealed class BrokerService : IDisposable
     public string MissingForStart =>
         _lifecycle.BrokerEpoch < 0
             ? _quorum.Raft.Leader == NodeId.None
-                ? "it waits until the controllers have elected a leader"
-                : $"it waits until controller {_quorum.Raft.Leader} has registered this broker"
+                ? "it is waiting for the controllers to elect a leader"
+                : $"it is waiting for controller {_quorum.Raft.Leader} to register this broker"
             : !_services.Metadata.Registered.IsCompleted
-                ? "it waits for the metadata log"
+                ? "it is waiting for the metadata log"
                 : IsFenced
-                    ? "it waits until the controller has unfenced this broker"
-                    : "it prepares its listeners";
+                    ? "it is waiting for the controller to unfence this broker"
+                    : "it is preparing its listeners";
 
     /// <summary>The listeners with the addresses in force; none before this broker is registered.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
@@ -165,7 +165,7 @@ internal sealed class BrokerService : IDisposable
         if (givesWay == _lifecycle.WantsFence)
             return;
         _lifecycle.WantsFence = givesWay;
-        _services.Listeners.Suspend(givesWay ? "a disk of this node does not answer" : null);
+        _services.Listeners.Suspend(givesWay ? "a disk of this node does not respond" : null);
     }
 
     /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>

@@ -104,8 +104,8 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
         if (members.Find(member => member.ClusterId != members[0].ClusterId) is { } other)
         {
             throw new InvalidDataException(
-                "controller.quorum.bootstrap.servers names nodes of different clusters: "
-                    + $"{members[0].Server} belongs to {members[0].ClusterId}, and {other.Server} to {other.ClusterId}."
+                $"controller.quorum.bootstrap.servers lists nodes of different clusters: {members[0].Server} belongs to "
+                    + $"{members[0].ClusterId}, and {other.Server} to {other.ClusterId}."
             );
         }
 
@@ -121,15 +121,14 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
         if (responses.GroupBy(response => response.Node).FirstOrDefault(group => group.Count() > 1) is { } twice)
             return (
                 null,
-                $"{string.Join(" and ", twice.Select(response => response.Server))} both have the node.id {twice.Key}. "
-                    + "Each node needs its own."
+                $"{string.Join(" and ", twice.Select(response => response.Server))} both have the node.id {twice.Key}. Each node "
+                    + "requires a unique id."
             );
         // This node may have created a cluster with controllers that the list does not name.
         if (responses.Count == 1)
             return (
                 null,
-                "controller.quorum.bootstrap.servers names only one server. Name all controllers; "
-                    + "a node that is to be alone names itself as localhost."
+                "controller.quorum.bootstrap.servers lists only one server. List all controllers, or use localhost for a standalone node."
             );
         if (self == NodeId.None)
             return (
@@ -140,7 +139,7 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
         var creator = responses.Min(response => response.Node);
         return creator == self
             ? (new DiscoveredCluster(ClusterId: null), null)
-            : (null, $"Node {creator} creates the cluster, and this node joins it then.");
+            : (null, $"Node {creator} is creating the cluster, which this node will then join.");
     }
 
     [LoggerMessage(EventId = EventIds.ClusterAwaited, Level = LogLevel.Information, Message = "Waiting for a cluster: {Reason}")]

@@ -86,15 +86,16 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
 
     private static InvalidDataException CannotProtectBucket() =>
         new(
-            $"{RestoreKey} needs controller.quorum.bootstrap.servers, so this node would delete objects of the original in the bucket. "
-                + $"If it is a copy, set {MetadataImageRecords.CopyIdKey} to any name. Otherwise remove {RestoreKey}."
+            $"{RestoreKey} requires controller.quorum.bootstrap.servers, so this node would delete the original cluster's objects "
+                + $"from tiered storage. If it is a copy, set {MetadataImageRecords.CopyIdKey} to any name. Otherwise remove {RestoreKey}"
+                + "."
         );
 
     private static InvalidDataException StillNamesOriginal() =>
         new(
-            $"{RestoreKey} is set and this node has a new address, but controller.quorum.bootstrap.servers still names controllers of the "
-                + "original cluster, so it would take the place of a node there. Name the copies there. "
-                + $"If only this node has moved, remove {RestoreKey}."
+            $"{RestoreKey} is set and this node has a new address, but controller.quorum.bootstrap.servers still lists controllers "
+                + "of the original cluster, so it would replace a node of that cluster. List the copied controllers instead. If only "
+                + $"this node has moved, remove {RestoreKey}."
         );
 
     private void Examine(KnownAddresses? former)
@@ -105,18 +106,16 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         {
             throw new InvalidDataException(
                 $"{settings.DataDirectory} looks like a copy: it belongs to a cluster whose controllers are at "
-                    + $"{string.Join(", ", AddressesOf(original))}, "
-                    + "but this node has neither its former address nor any of those controllers. It would take the place of a node there. "
-                    + "To restore it as a cluster of its own, "
-                    + $"set {RestoreKey}={original.Keys.First().Id} on all copies (with the Helm chart, "
-                    + "persistence.restoreBackup=true). If only this node has moved, name one of those controllers in "
-                    + "controller.quorum.bootstrap.servers."
+                    + $"{string.Join(", ", AddressesOf(original))}, but this node has neither its former address nor any of those "
+                    + $"controllers. It would replace a node of that cluster. To restore it as a separate cluster, set {RestoreKey}="
+                    + $"{original.Keys.First().Id} on all copies (with the Helm chart, persistence.restoreBackup=true). If only this "
+                    + "node has moved, list one of those controllers in controller.quorum.bootstrap.servers."
             );
         }
 
         if (original.Find(source) is null || (source == settings.Self && !settings.IsController))
             throw new InvalidDataException(
-                $"{RestoreKey} is {source}, but that node is no controller of the cluster in {settings.DataDirectory}."
+                $"{RestoreKey} is {source}, but that node is not a controller of the cluster in {settings.DataDirectory}."
             );
         if (source == settings.Self)
             StartAgain();
@@ -188,8 +187,8 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     [LoggerMessage(
         EventId = EventIds.CopyRestored,
         Level = LogLevel.Warning,
-        Message = "{Directory} is a copy from other addresses. "
-            + "It is restored as part of a cluster of its own, with the metadata of controller {Leader}"
+        Message = "{Directory} was copied from another cluster's node. "
+            + "Restoring it into a separate cluster, with the metadata of controller {Leader}"
     )]
     private partial void LogCopyRestored(string directory, NodeId leader);
 }

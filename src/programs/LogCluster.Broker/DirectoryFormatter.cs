@@ -143,8 +143,8 @@ public static class DirectoryFormatter
                 $"{directory} has the directory id {formatted.DirectoryId}, but --initial-controllers gives it {id}."
             );
         return request.IgnoresFormatted
-            ? $"{directory} is formatted already."
-            : throw new BrokerConfigurationException($"{directory} is formatted already; --ignore-formatted leaves it as it is.");
+            ? $"{directory} is already formatted."
+            : throw new BrokerConfigurationException($"{directory} is already formatted; add --ignore-formatted to skip it.");
     }
 
     /// <summary>
@@ -164,7 +164,7 @@ public static class DirectoryFormatter
             return choices == 0 || request.HasNoInitialControllers
                 ? null
                 : throw new BrokerConfigurationException(
-                    "controller.quorum.voters names the voters already: neither --standalone nor --initial-controllers can be given."
+                    "controller.quorum.voters already lists the voters: omit --standalone and --initial-controllers."
                 );
         }
 
@@ -174,21 +174,21 @@ public static class DirectoryFormatter
         if (!settings.IsController)
         {
             return request.IsStandalone
-                    ? throw new BrokerConfigurationException("--standalone is for a controller, and process.roles has none.")
+                    ? throw new BrokerConfigurationException("--standalone requires the controller role in process.roles.")
                 : request.InitialControllers is null ? null
                 : Parse(settings, request.InitialControllers);
         }
 
         if (choices == 0)
             throw new BrokerConfigurationException(
-                "controller.quorum.voters is not set, so a controller needs one of --standalone, "
-                    + "--initial-controllers or --no-initial-controllers."
+                "controller.quorum.voters is not set, so a controller requires one of --standalone, --initial-controllers or "
+                    + "--no-initial-controllers."
             );
         if (request.HasNoInitialControllers)
             return null;
         if (settings.ControllerListeners.Count == 0)
             throw new BrokerConfigurationException(
-                "A controller that is to be a voter needs a listener of controller.listener.names among its listeners."
+                "A voting controller requires an entry in listeners that matches controller.listener.names."
             );
         return request.InitialControllers is { } named ? Parse(settings, named) : OnlyVoter(settings, Uuid.Random(random));
     }
@@ -274,11 +274,11 @@ internal static class InitialControllers
                 ?? throw new BrokerConfigurationException($"Invalid initial controller {entry}: expected ID@HOST:PORT:DIRECTORY-ID.");
             if (DirectoryIds.IsReserved(voter.Key.DirectoryId))
                 throw new BrokerConfigurationException(
-                    $"The directory id {voter.Key.DirectoryId} of controller {voter.Key.Id} is reserved: "
-                        + "controllers refuse a node with it. Use random ids."
+                    $"The directory id {voter.Key.DirectoryId} of controller {voter.Key.Id} is reserved: controllers reject a node "
+                        + "that uses it. Use random ids."
                 );
             if (!voters.TryAdd(voter.Key.Id, voter))
-                throw new BrokerConfigurationException($"Controller {voter.Key.Id} is named twice among the initial controllers.");
+                throw new BrokerConfigurationException($"Controller {voter.Key.Id} is listed twice among the initial controllers.");
         }
 
         return voters.Count > 0 ? VoterSet.Of(voters.Values) : throw new BrokerConfigurationException("There is no initial controller.");

@@ -181,9 +181,8 @@ internal sealed partial class NodeReplicas : IDisposable
     [LoggerMessage(
         EventId = EventIds.DirectoryMissing,
         Level = LogLevel.Error,
-        Message = "The only replica of {Partition} was in a log "
-            + "directory that is missing (id {Directory}), so it stays offline. Mount its disk or correct log.dirs. If it is lost, "
-            + "\"logctl partitions elect-leader --unclean\" goes on with an empty log"
+        Message = "The only replica of {Partition} was in a log directory that is missing (id {Directory}), so it stays offline. Mount "
+            + "its disk or correct log.dirs. If it is lost, \"logctl partitions elect-leader --unclean\" continues with an empty log"
     )]
     private partial void LogDirectoryMissing(TopicPartition partition, Uuid directory);
 

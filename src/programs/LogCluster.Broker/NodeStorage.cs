@@ -97,8 +97,8 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
         ];
         if (Array.Find(neighbours, IsFormatted) is { } former)
             throw new IOException(
-                $"{former} has the data of a node, but this configuration would start an empty one in {directory}. "
-                    + $"Set log.dirs={former}, or move that data away."
+                $"{former} contains node data, but this configuration would start an empty node in {directory}. Set log.dirs="
+                    + $"{former}, or move that data away."
             );
     }
 
@@ -113,10 +113,9 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
         foreach (var lost in Directories.All.Where(directory => directory.Meta is null && directory.HasLogs))
         {
             var reason =
-                $"{lost.Path} has data in it, but its {MetaProperties.FileName} is missing, "
-                + "so nothing says to which node and cluster it belongs. "
-                + "Restore that file, or run \"logcluster format\" with the --cluster-id that it had, which \"logctl cluster describe\" "
-                + "shows on another node, to give the data to this node.";
+                $"{lost.Path} contains data, but its {MetaProperties.FileName} is missing, so its node and cluster are unknown. "
+                + "Restore that file. Alternatively, assign the data to this node by running \"logcluster format\" with the original "
+                + "--cluster-id, which \"logctl cluster describe\" shows on another node.";
             if (Directories.Metadata.Meta is null)
                 throw new InvalidDataException(reason);
             Exclude(lost, reason);
@@ -130,10 +129,10 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
         {
             throw new InvalidDataException(
                 settings.Quorum.StaticVoters.Count > 0
-                    ? $"{settings.DataDirectory} is not formatted: give the cluster's id as logcluster.cluster.id, the same on each node. "
-                        + "Among the variables of a container image it is CLUSTER_ID."
-                    : $"{settings.DataDirectory} is not formatted: set controller.quorum.auto.join.enable=true on each controller, "
-                        + "and new ones create a cluster, or run \"logcluster format\" with this configuration."
+                    ? $"{settings.DataDirectory} is not formatted: set logcluster.cluster.id to the same value on every node. In a "
+                        + "container, set CLUSTER_ID."
+                    : $"{settings.DataDirectory} is not formatted: set controller.quorum.auto.join.enable=true on each controller to "
+                        + "create the cluster automatically, or run \"logcluster format\" with this configuration."
             );
         }
 
@@ -193,13 +192,13 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
         if (Directories.All.Count > 1 && Directories.Online.FirstOrDefault(HasMetadataLog) is { } former && former != Directories.Metadata)
         {
             throw new InvalidDataException(
-                $"The metadata log is in {former.Path}, but this configuration has it in {settings.DataDirectory}. "
-                    + "Set metadata.log.dir to the former."
+                $"The metadata log is in {former.Path}, but this configuration expects it in {settings.DataDirectory}. Set "
+                    + "metadata.log.dir to the existing location."
             );
         }
 
         if (settings.KeepsMetadataApart && Directories.Metadata.Logs is [var log, ..])
-            throw new InvalidDataException($"{settings.DataDirectory} has the log of {log.Partition}, but is not among log.dirs.");
+            throw new InvalidDataException($"{settings.DataDirectory} contains the log of {log.Partition}, but is not among log.dirs.");
     }
 
     /// <summary>Applies <c>cordoned.log.dirs</c>: these directories get no new partitions.</summary>
@@ -339,7 +338,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     [LoggerMessage(
         EventId = EventIds.DirectoryFailed,
         Level = LogLevel.Error,
-        Message = "The log directory {Directory} failed and is offline until the node is started again: {Reason}"
+        Message = "The log directory {Directory} failed and is offline until the node restarts: {Reason}"
     )]
     private partial void LogDirectoryFailed(string directory, string reason);
 
@@ -353,22 +352,22 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     [LoggerMessage(
         EventId = EventIds.JournalReplayed,
         Level = LogLevel.Information,
-        Message = "The journal of {Directory} restored records that a crash had taken from the logs. Logs: {Count}, bytes: {Bytes}"
+        Message = "The journal of {Directory} restored records that the logs lost in a crash. Logs: {Count}, bytes: {Bytes}"
     )]
     private partial void LogJournalReplayed(string directory, int count, long bytes);
 
     [LoggerMessage(
         EventId = EventIds.JournalDamaged,
         Level = LogLevel.Error,
-        Message = "The journal of {Directory} could not restore all records. Damaged files: {Files}. "
-            + "Partitions that lack records here: {Partitions}. Other replicas, where there are any, still have them"
+        Message = "The journal of {Directory} could not restore all records. Damaged files: {Files}. Partitions that lack records here: "
+            + "{Partitions}. Other replicas, if any, still have them"
     )]
     private partial void LogJournalDamaged(string directory, string files, string partitions);
 
     [LoggerMessage(
         EventId = EventIds.ReplicaUnopened,
         Level = LogLevel.Error,
-        Message = "The log of {Partition} could not be opened, and its replica here is offline until the node is started again: {Reason}"
+        Message = "The log of {Partition} could not be opened, and its replica here is offline until the node restarts: {Reason}"
     )]
     private partial void LogReplicaUnopened(TopicPartition partition, string reason);
 
@@ -383,7 +382,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     [LoggerMessage(
         EventId = EventIds.HeadersCorrected,
         Level = LogLevel.Warning,
-        Message = "Corrected the offset or the leader epoch of {Count} batches of {Partition}, which the disk had changed; "
+        Message = "Corrected the offset or the leader epoch of {Count} batches of {Partition}, which were corrupted on disk; "
             + "no record is lost"
     )]
     private partial void LogHeadersCorrected(TopicPartition partition, int count);
@@ -391,15 +390,15 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     [LoggerMessage(
         EventId = EventIds.ReplicaDamaged,
         Level = LogLevel.Warning,
-        Message = "The log of {Partition} was damaged and now ends at offset {Offset}. {Bytes} bytes behind the damage had sound "
-            + "records among them and were set aside as {Files} in {Directory}; other replicas, where there are any, still have them"
+        Message = "The log of {Partition} was damaged and now ends at offset {Offset}. {Bytes} bytes after the corruption contained valid "
+            + "records, and were set aside as {Files} in {Directory}; other replicas, if any, still have them"
     )]
     private partial void LogReplicaDamaged(TopicPartition partition, long offset, long bytes, string files, string directory);
 
     [LoggerMessage(
         EventId = EventIds.UnknownDirectorySetAside,
         Level = LogLevel.Warning,
-        Message = "A new log needs the name {Directory}, which had unknown files. They are now in a directory whose name ends in -stray"
+        Message = "A new log requires the name {Directory}, which had unknown files. They are now in a directory whose name ends in -stray"
     )]
     private partial void LogUnknownDirectorySetAside(string directory);
 }

@@ -29,7 +29,7 @@ public static class QuorumRecovery
         var metadata = Path.Combine(settings.DataDirectory, LogDirectory.MetadataTopic + "-0");
         if (!settings.IsController || settings.ControllerListeners.Count == 0)
             throw new BrokerConfigurationException(
-                "Only a controller that others can reach can become the only one: process.roles and controller.listener.names decide that."
+                "Quorum recovery requires a controller that other nodes can reach. Check process.roles and controller.listener.names."
             );
         if (!LogDirectory.HasMetadataLog(disk, settings.DataDirectory) || MetaProperties.Read(disk, settings.DataDirectory) is not { } meta)
             throw new InvalidDataException($"{settings.DataDirectory} has no metadata log.");
@@ -46,7 +46,7 @@ public static class QuorumRecovery
         var remains = SurvivingReplica.Read(log, snapshots, disk, records, wallClockMs);
         if (remains.Voters.KRaftVersion == 0)
             throw new InvalidDataException(
-                $"The metadata log in {metadata} does not name the controllers, so no change of it is needed. Set "
+                $"The metadata log in {metadata} does not list the controllers, so it requires no recovery. Set "
                     + "controller.quorum.voters to this controller alone on every node, and process.roles to broker on the others."
             );
         var found =
@@ -54,9 +54,9 @@ public static class QuorumRecovery
             + $"The controllers are {string.Join(", ", remains.Voters.Keys.Select(voter => voter.Id))}.";
         if (!isExecuted)
         {
-            return $"{found}\nRun this on each controller that is left, and continue on the one with the highest epoch, then offset. "
-                + "With --execute it becomes the only controller.\n"
-                + "Changes of topics, configurations and leaders that only the lost controllers had are lost then. Nothing was changed.";
+            return $"{found}\nRun this on each surviving controller, and continue on the one with the highest epoch, then offset. With "
+                + "--execute it becomes the only controller.\nTopic, configuration and leader changes that only the lost controllers had "
+                + "are then lost. Nothing was changed.";
         }
 
         var endpoints = remains.Voters.Find(settings.Self)?.Endpoints ?? [.. settings.ControllerEndpoints];
@@ -68,11 +68,11 @@ public static class QuorumRecovery
         );
         log.Close();
         return $"{found}\nNode {settings.Self} is the only controller now. Start it.\nBefore you start any other node, run this there "
-            + $"with --follow --execute: it then copies the metadata from node {settings.Self}.\n"
-            + "Start all brokers that are left: a partition waits for its replicas, and the one with the most records leads.\n"
-            + "If brokers are lost for good, \"logctl partitions elect-leader --all --unclean --execute\" goes on without them.\n"
-            + "Retention is as this controller knew it. If it was extended later, start the brokers with a long log.initial.task.delay.ms, "
-            + "and extend it again.";
+            + $"with --follow --execute: it then copies the metadata from node {settings.Self}.\nStart all surviving brokers: a "
+            + "partition waits for its replicas, and the one with the most records leads.\nIf brokers are lost permanently, \"logctl "
+            + "partitions elect-leader --all --unclean --execute\" continues without them.\nRetention settings revert to this "
+            + "controller's copy. If retention was extended later, start the brokers with a long log.initial.task.delay.ms, and extend "
+            + "it again.";
     }
 
     /// <summary>
@@ -88,7 +88,7 @@ public static class QuorumRecovery
             return $"With --execute node {settings.Self} sets its metadata aside. Make another node the only controller first. "
                 + "Nothing was changed.";
         var aside = SetLogAside(disk, settings.DataDirectory, random);
-        return $"Node {settings.Self} copies the metadata when it starts. Its own is now in {aside}.";
+        return $"Node {settings.Self} copies the metadata when it starts. Its previous metadata is now in {aside}.";
     }
 
     /// <summary>The node then copies the metadata from a controller, as a new one does. Returns the new path of the log.</summary>
@@ -104,7 +104,7 @@ public static class QuorumRecovery
     private static NodeSettings SettingsOf(NodeConfig config, string baseDirectory) =>
         config.Given.Any()
             ? NodeSettings.From(config, baseDirectory)
-            : throw new BrokerConfigurationException("Name the configuration of the node: logcluster recover-quorum server.properties.");
+            : throw new BrokerConfigurationException("Specify the node's configuration file: logcluster recover-quorum server.properties.");
 
     private static IDisposable LockOwnDirectory(IDisk disk, NodeSettings settings, MetaProperties meta)
     {

@@ -47,9 +47,9 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
         var others = logs.Count > NamedLogsMax ? $" and {logs.Count - NamedLogsMax} more" : "";
         throw new InvalidDataException(
             $"Older records of {string.Join(", ", logs.Take(NamedLogsMax))}{others} are in tiered storage, but "
-                + $"{BucketSettings.ObstacleOf(config) ?? $"this node has no {BucketSettings.UrlKey}"}. No log of a topic was changed. "
-                + "Give this node the bucket, or start Kafka on it again and move the replicas of topics with remote.storage.enable "
-                + "to brokers that stay on Kafka; \"logctl migrate check\" names what LogCluster cannot read."
+                + $"{BucketSettings.ObstacleOf(config) ?? $"this node has no {BucketSettings.UrlKey}"}. No topic log was changed. "
+                + "Configure the bucket on this node, or start Kafka on it again and move the replicas of topics with "
+                + "remote.storage.enable to brokers that stay on Kafka; \"logctl migrate check\" lists what LogCluster cannot read."
         );
     }
 

@@ -34,41 +34,41 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         Usage: logcluster [COMMAND] [FILE] [--set NAME=VALUE]...
 
         Commands:
-          serve           runs the node (the default)
-          dev             runs a node or a cluster that only this machine can reach, until Ctrl-C
-          format          formats the data directory of a node of a cluster, as kafka-storage format does; one node needs no such step
-          recover-quorum  shows the metadata of this stopped controller; --execute makes it the only one, if most are lost for good
-          config          prints the effective configuration with the source of each value
-          config KEY      explains a key: its meaning, unit and default, and whether it can change without a restart
-          ready           in the container image: fails with the reasons unless the node of this container is ready
-          help            prints this text
-          version         prints the version
+          serve           run the node (the default)
+          dev             run a local-only development node or cluster, until Ctrl-C
+          format          format a cluster node's data directory, like kafka-storage format; a standalone node formats itself
+          recover-quorum  recover from the permanent loss of most controllers by making this stopped controller the only voter
+          config          print the effective configuration with the source of each value
+          config KEY      explain a setting: its purpose, unit and default, and whether it can change without a restart
+          ready           in the container image: check that the node is ready, or fail with the reasons
+          help            print this text
+          version         print the version
 
         Options of dev:
           --nodes N    the number of nodes, from 1 (the default) to 9; FILE and --set apply to each of them
-          --port PORT  the port of node 1 (default 9092); other nodes take the next ports, and controllers those from PORT+100
-          --dir DIR    the data, which the next start finds again (default ./data, and ./data/cluster for several nodes)
+          --port PORT  the port of node 1 (default 9092); other nodes use the next ports, and controllers start at PORT+100
+          --dir DIR    the data directory, reused across restarts (default ./data, and ./data/cluster for several nodes)
 
         Options of recover-quorum:
-          --follow   for every other node: sets its metadata aside, so that it copies that of the only controller
-          --execute  makes the change
+          --follow   on every other node: set the local metadata aside, and replicate it from the recovered controller
+          --execute  apply the change; without it, the command only shows a preview
 
         Options of format:
           --cluster-id ID               the same on every node
           --standalone                  this controller is the only voter at first; others join later
           --initial-controllers LIST    the first voters, ID@HOST:PORT:DIRECTORY-ID,... the same on every node
           --no-initial-controllers      this controller joins a quorum later
-          --release-version VERSION     the feature levels of this release of Kafka; 3.3 to 4.4, which is the default
-          --feature NAME=LEVEL          another level for one feature of the new cluster, such as transaction.version=1
-          --add-scram USER              a first user of the new cluster, such as 'SCRAM-SHA-512=[name=admin,password=PASSWORD]'
-          --ignore-formatted            accepts directories that are already formatted
+          --release-version VERSION     the feature levels of this Kafka release; 3.3 to 4.4, which is the default
+          --feature NAME=LEVEL          override one feature level of the new cluster, such as transaction.version=1
+          --add-scram USER              an initial user of the new cluster, such as 'SCRAM-SHA-512=[name=admin,password=PASSWORD]'
+          --ignore-formatted            skip directories that are already formatted
 
-        FILE is a server.properties, as Kafka has it; --config FILE and LOGCLUSTER_CONFIG name it, too.
-        Without any configuration the node listens on port 9092 and keeps its data in ./data, which it formats itself.
-        A value comes from --set, else from the environment (LOGCLUSTER_LOG_RETENTION_MS for log.retention.ms, or
-        KAFKA_LOG_RETENTION_MS or KAFKA_CFG_LOG_RETENTION_MS as in Kafka's container images), else from the file, else it is the default.
+        FILE is a Kafka server.properties file. You can also specify it with --config FILE or LOGCLUSTER_CONFIG.
+        Without any configuration the node listens on port 9092 and stores its data in ./data, which it formats automatically.
+        --set overrides environment variables, which override the file. LOGCLUSTER_LOG_RETENTION_MS sets log.retention.ms, as do
+        KAFKA_LOG_RETENTION_MS and KAFKA_CFG_LOG_RETENTION_MS. LOGCLUSTER_LOG_LEVEL sets logcluster.log.level.
 
-        Exit codes: 0 clean stop, 1 the node could not start or failed, 2 the command line is wrong.
+        Exit codes: 0 clean stop, 1 the node could not start or failed, 2 usage error.
         """;
 
     private static readonly string[] Commands = ["serve", "dev", "format", RecoverQuorum, "config", "ready", "help", "version"];
@@ -103,7 +103,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     }
 
     private static string TakeValue(Queue<string> rest, string option) =>
-        rest.Count > 0 ? rest.Dequeue() : throw new FormatException($"{option} needs a value.");
+        rest.Count > 0 ? rest.Dequeue() : throw new FormatException($"{option} requires a value.");
 
     /// <summary>Returns a copy with one more option; null if no option has this name.</summary>
     private CommandLine? WithOption(string name, Func<string> takeValue)
@@ -143,7 +143,8 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         throw new FormatException(
             Command == "dev"
                 ? $"Unknown argument {word}. The options of dev are --nodes N, --port PORT, --dir DIR and --set NAME=VALUE."
-                : $"Unknown argument {word}. Without a command the node runs, and each setting is --set NAME=VALUE. See logcluster help."
+                : $"Unknown argument {word}. Omit the command to run the node, and pass each setting as --set NAME=VALUE. See "
+                    + "logcluster help."
         );
     }
 
@@ -154,7 +155,7 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
         if (options.Find(option => OwnerOf(option) is { } owner && owner != Command) is { } misplaced)
             return $"{misplaced} belongs to the command {OwnerOf(misplaced)}.";
         return Command == "format" && Format is null or { ClusterId: "" }
-            ? $"format needs --cluster-id, the same on every node. {FreshIdAdvice()}"
+            ? $"format requires --cluster-id, the same on every node. {FreshIdAdvice()}"
             : null;
     }
 
@@ -177,10 +178,10 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     private static int Number(string option, string value, int max) =>
         int.TryParse(value, CultureInfo.InvariantCulture, out var number) && number >= 1 && number <= max
             ? number
-            : throw new FormatException($"{option} needs a number from 1 to {max}, not {value}.");
+            : throw new FormatException($"{option} requires a number from 1 to {max}, not {value}.");
 
     private static string OneDirectory(string value) =>
-        value.Split(',') is [{ Length: > 0 }] ? value : throw new FormatException("--dir needs one directory, without a comma.");
+        value.Split(',') is [{ Length: > 0 }] ? value : throw new FormatException("--dir requires one directory, without a comma.");
 
     private static bool IsFile(string arg) =>
         !arg.StartsWith('-') && (arg.EndsWith(".properties", StringComparison.Ordinal) || arg.Contains('/', StringComparison.Ordinal));

@@ -103,7 +103,7 @@ internal static class NodeHost
                 await start;
             if (!start.IsCompletedSuccessfully)
             {
-                Say(start.IsCanceled ? "Stopped during the start" : "Stopped during the start; the next one recovers the logs");
+                Say(start.IsCanceled ? "Stopped during startup" : "Stopped during startup; the next start recovers the logs");
                 return signals.Second.IsCompleted ? 1 : 0;
             }
         }
@@ -128,7 +128,7 @@ internal static class NodeHost
         var stop = await Task.WhenAny(Task.Run(node.StopAsync, CancellationToken.None), node.StopStuck, signals.Second);
         if (stop == signals.Second)
         {
-            Say("Stopped at once after a second signal; the next start recovers the logs");
+            Say("Stopped immediately after a second signal; the next start recovers the logs");
             return 1;
         }
 

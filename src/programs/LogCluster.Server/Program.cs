@@ -86,7 +86,7 @@ internal static class Program
         if (commandLine.Key is { } name)
             return OfflineCommand.Run(() =>
                 ConfigReference.Explain(name, config)
-                ?? throw new BrokerConfigurationException($"No key is called {name}. {ConfigReference.Suggest(name)}")
+                ?? throw new BrokerConfigurationException($"Unknown setting {name}. {ConfigReference.Suggest(name)}")
             );
 
         if (commandLine.Format is { } format)

@@ -83,7 +83,7 @@ internal sealed class ClusterSetup
             { HostForContainers: { } host } when Uri.CheckHostName(host) is not (UriHostNameType.Dns or UriHostNameType.IPv4) =>
                 $"HostForContainers is \"{host}\", but must be a name or an IPv4 address, without a port.",
             _ when options.Users.Keys.Any(name => name.Length == 0 || name.Any(",;= \"]".Contains)) =>
-                "The name of a user cannot be empty, or have a space or one of , ; = \" ]",
+                "A user name cannot be empty, or contain a space or one of , ; = \" ]",
             _ => null,
         };
 

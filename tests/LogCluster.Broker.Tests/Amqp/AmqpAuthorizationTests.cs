@@ -258,7 +258,7 @@ public sealed class AmqpAuthorizationTests : IDisposable
                 await admin.ConsumeAsync("mine");
                 await admin.PublishAsync("later", "mine", "passes", later);
                 Assert.Equal("passes", (await admin.NextAsync())["body"]);
-                Assert.Contains(_broker.Log, entry => entry.ToString().Contains("way to queue 'jobs'", StringComparison.Ordinal));
+                Assert.Contains(_broker.Log, entry => entry.ToString().Contains("route to queue 'jobs'", StringComparison.Ordinal));
                 await admin.BindAsync("jobs", "later", "theirs");
                 await _broker.Delay(TimeSpan.FromSeconds(3));
                 Assert.Equal(Enumerable.Range(0, 300).Select(number => $"{number}"), await admin.DrainAsync("jobs"));

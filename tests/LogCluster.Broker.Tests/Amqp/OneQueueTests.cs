@@ -102,7 +102,7 @@ public sealed class OneQueueTests : IDisposable
             await _node.Broker.Delay(TimeSpan.FromSeconds(5));
             Assert.Equal(Count, await channel.CountAsync("healthy"));
         });
-        Assert.Contains(_node.Broker.Log, entry => entry.ToString().Contains("target narrow refuses", StringComparison.Ordinal));
+        Assert.Contains(_node.Broker.Log, entry => entry.ToString().Contains("target narrow rejects", StringComparison.Ordinal));
         _node.Restart();
         _node.Configure(ConfigResource.TopicType, "narrow", ("max.message.bytes", "1000000"));
         _node.Wait(10);

@@ -192,7 +192,7 @@ public sealed class RestoreComparisonTests
         var disk = target.Machine(1).Disk;
         disk.Faults.CapacityBytes = 1L << 40;
         disk.Faults.CapacityBytes -= disk.GetFreeBytes("/") - 8_000_000;
-        target.Run(1, connection => connection.ExpectRefusalAsync(Everything(), "needs about 9 MB"));
+        target.Run(1, connection => connection.ExpectRefusalAsync(Everything(), "requires about 9 MB"));
     }
 
     [Theory]

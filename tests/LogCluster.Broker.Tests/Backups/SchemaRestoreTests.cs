@@ -42,7 +42,7 @@ public sealed class SchemaRestoreTests
             await connection.RegisterAsync(1, "mine-value", RecordOf("z"));
             var request = Everything();
             Assert.Contains(
-                "the id 1 of other-value means another schema",
+                "the id 1 of other-value identifies another schema",
                 (await connection.TryAsync(BackupAction.Restore, request)).ErrorMessage,
                 StringComparison.Ordinal
             );

@@ -60,7 +60,7 @@ public sealed class TopicRestoreTests
             await cluster.BackUpAsync();
 
             Assert.Contains(
-                "never writes over",
+                "never overwrites",
                 (await connection.TryAsync(BackupAction.Restore, TopicNamed(Name))).ErrorMessage,
                 StringComparison.Ordinal
             );

@@ -106,7 +106,7 @@ public sealed class ClusterDiscoveryTests
     {
         ControllerResponse[] blank = [New(2), New(1), New(3)];
         Assert.Equal(new DiscoveredCluster(ClusterId: null), ClusterDiscovery.Decide(blank, new NodeId(1)).Found);
-        Assert.Equal("Node 1 creates the cluster, and this node joins it then.", ClusterDiscovery.Decide(blank, new NodeId(2)).WaitReason);
+        Assert.Equal("Node 1 is creating the cluster, which this node will then join.", ClusterDiscovery.Decide(blank, new NodeId(2)).WaitReason);
         Assert.Null(ClusterDiscovery.Decide(blank, NodeId.None).Found);
     }
 
@@ -114,8 +114,8 @@ public sealed class ClusterDiscoveryTests
     [Fact]
     public void A_node_that_finds_only_itself_creates_nothing()
     {
-        Assert.Contains("Name all controllers", ClusterDiscovery.Decide([New(1)], new NodeId(1)).WaitReason, StringComparison.Ordinal);
-        Assert.Contains("Name all controllers", ClusterDiscovery.Decide([New(1)], NodeId.None).WaitReason, StringComparison.Ordinal);
+        Assert.Contains("List all controllers", ClusterDiscovery.Decide([New(1)], new NodeId(1)).WaitReason, StringComparison.Ordinal);
+        Assert.Contains("List all controllers", ClusterDiscovery.Decide([New(1)], NodeId.None).WaitReason, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -175,7 +175,7 @@ public sealed class ClusterDiscoveryTests
     {
         var (found, reason) = ClusterDiscovery.Decide([New(1), New(1) with { Server = new PeerAddress("other", 9093) }], new NodeId(1));
         Assert.Null(found);
-        Assert.Equal("node1:9093 and other:9093 both have the node.id 1. Each node needs its own.", reason);
+        Assert.Equal("node1:9093 and other:9093 both have the node.id 1. Each node requires a unique id.", reason);
     }
 
     private static ControllerResponse New(int id) => new(new PeerAddress($"node{id}", 9093), "", new NodeId(id));

@@ -70,7 +70,7 @@ public sealed class RestoredBackupTests : IDisposable
         _cluster.Overrides = machine =>
             [.. overrides(machine), ("controller.quorum.bootstrap.servers", "node1:9093,node2:9093,node3:9093")];
         var refusal = Assert.Throws<InvalidDataException>(() => _cluster.Start(7)).Message;
-        Assert.Contains("still names controllers of the original cluster", refusal, StringComparison.Ordinal);
+        Assert.Contains("still lists controllers of the original cluster", refusal, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -37,7 +37,7 @@ public sealed class StalledDiskTests
             await Wait.UntilAsync(async () =>
                 await DescribeAsync(cluster, other) is { IsrNodes.Count: 1 } found && found.LeaderId == other
             );
-            Assert.Contains(cluster.Node(node).ReasonsNotReady, reason => reason.Contains("has not answered", StringComparison.Ordinal));
+            Assert.Contains(cluster.Node(node).ReasonsNotReady, reason => reason.Contains("has not responded", StringComparison.Ordinal));
             Assert.Null(await connection.ReceiveRawAsync().WaitAsync(Wait.DefaultTimeout));
         }
         finally
@@ -60,7 +60,7 @@ public sealed class StalledDiskTests
         try
         {
             var stuck = await Assert.ThrowsAsync<IOException>(() => cluster.Node(1).StopStuck.WaitAsync(Wait.DefaultTimeout));
-            Assert.Contains("The disk of /data has not answered", stuck.Message, StringComparison.Ordinal);
+            Assert.Contains("The disk of /data has not responded", stuck.Message, StringComparison.Ordinal);
         }
         finally
         {

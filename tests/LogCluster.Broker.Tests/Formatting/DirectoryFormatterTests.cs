@@ -113,7 +113,7 @@ public sealed class DirectoryFormatterTests
     {
         Format(new FormatRequest(Cluster, IsStandalone: true));
         var before = _disk.ChangeCount;
-        Assert.Contains("formatted already", Refused(new FormatRequest(Cluster, IsStandalone: true)), StringComparison.Ordinal);
+        Assert.Contains("already formatted", Refused(new FormatRequest(Cluster, IsStandalone: true)), StringComparison.Ordinal);
         Assert.Contains(
             "belongs to cluster",
             Refused(new FormatRequest("other", IsStandalone: true, IgnoresFormatted: true)),
@@ -125,7 +125,7 @@ public sealed class DirectoryFormatterTests
             StringComparison.Ordinal
         );
         Assert.Contains(
-            "formatted already",
+            "already formatted",
             Format(new FormatRequest(Cluster, IsStandalone: true, IgnoresFormatted: true)),
             StringComparison.Ordinal
         );
@@ -137,7 +137,7 @@ public sealed class DirectoryFormatterTests
     {
         Format(new FormatRequest(Cluster, Two));
         var before = _disk.ChangeCount;
-        Assert.Contains("formatted already", Format(new FormatRequest(Cluster, Two, IgnoresFormatted: true)), StringComparison.Ordinal);
+        Assert.Contains("already formatted", Format(new FormatRequest(Cluster, Two, IgnoresFormatted: true)), StringComparison.Ordinal);
         var other = Two.Replace("3Db5QLSqSZieL3rJBUUegA", "JfZ3jIs0Vj5QB27QxdDCAg", StringComparison.Ordinal);
         Assert.Contains(
             "has the directory id 3Db5QLSqSZieL3rJBUUegA",
@@ -188,9 +188,9 @@ public sealed class DirectoryFormatterTests
     public void Contradicting_options_are_rejected()
     {
         Assert.Contains("Only one of", Refused(new FormatRequest(Cluster, Two, IsStandalone: true)), StringComparison.Ordinal);
-        Assert.Contains("needs one of", Refused(new FormatRequest(Cluster)), StringComparison.Ordinal);
+        Assert.Contains("requires one of", Refused(new FormatRequest(Cluster)), StringComparison.Ordinal);
         Assert.Contains(
-            "names the voters already",
+            "already lists the voters",
             Refused(new FormatRequest(Cluster, IsStandalone: true), ("controller.quorum.voters", "1@h:24093")),
             StringComparison.Ordinal
         );

@@ -129,10 +129,10 @@ public sealed class GatewayIdentityTests
     }
 
     [Theory]
-    [InlineData("logcluster.gateway.listeners", "plaintext", "on which brokers reach each other")]
-    [InlineData("logcluster.gateway.listeners", "CONTROLLER", "not among the listeners for clients")]
-    [InlineData("logcluster.proxy.protocol.listeners", "PLAINTEXT", "needs both")]
-    [InlineData("logcluster.proxy.protocol.sources", "balancer", "needs addresses or networks")]
+    [InlineData("logcluster.gateway.listeners", "plaintext", "is the inter-broker listener")]
+    [InlineData("logcluster.gateway.listeners", "CONTROLLER", "not a client listener")]
+    [InlineData("logcluster.proxy.protocol.listeners", "PLAINTEXT", "requires both")]
+    [InlineData("logcluster.proxy.protocol.sources", "balancer", "requires addresses or networks")]
     public void A_setting_that_cannot_work_stops_the_start(string key, string value, string reason)
     {
         var config = ClusterNodes.Config(1, ClusterNodes.BothRoles, "1@node1:9093", [(key, value)]);

@@ -18,7 +18,7 @@ public sealed class AdvertisedListenersTests
             BrokerNode.Check(NodeConfig.Of([("advertised.listeners", advertised)]), "/")
         );
         Assert.Contains(
-            "Name its host, such as PLAINTEXT://node1:9092, or remove the setting.",
+            "Specify the host name, such as PLAINTEXT://node1:9092, or remove the setting.",
             rejected.Message,
             StringComparison.Ordinal
         );
@@ -27,7 +27,7 @@ public sealed class AdvertisedListenersTests
     [Theory]
     [InlineData("listeners", "PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093", "is on 0.0.0.0")]
     [InlineData("listeners", "PLAINTEXT://:0,CONTROLLER://:9093", "has port 0")]
-    [InlineData("listeners", "INSIDE://:9092,CONTROLLER://:9093", "Brokers reach each other on the listener PLAINTEXT")]
+    [InlineData("listeners", "INSIDE://:9092,CONTROLLER://:9093", "The inter-broker listener PLAINTEXT")]
     [InlineData("advertised.listeners", "PLAINTEXT://${HOST}:9092", "expected NAME://host:port")]
     [InlineData("controller.quorum.voters", "", "but no controllers")]
     public void A_node_that_the_others_could_not_find_does_not_start(string key, string value, string mentioned)

@@ -27,7 +27,7 @@ public sealed class InterruptedStartTests
             Assert.True(cluster.World.Step());
 
         // The controller has committed the registration, and its response has not arrived.
-        Assert.Contains("has registered this broker", Assert.Single(node.ReasonsNotReady), StringComparison.Ordinal);
+        Assert.Contains("to register this broker", Assert.Single(node.ReasonsNotReady), StringComparison.Ordinal);
         stop.Cancel();
         Assert.ThrowsAny<OperationCanceledException>(() => cluster.World.RunUntil(start, TimeSpan.FromSeconds(5), "The interrupted start"));
         Assert.Equal(Epoch(), CleanShutdownMarker.Read(machine.Disk, "/data"));

@@ -47,7 +47,7 @@ public sealed class MetadataDirectoryTests
     [Theory]
     [InlineData("/a", "/metadata", "The metadata log is in /a")]
     [InlineData("/b,/a", "", "The metadata log is in /a")]
-    [InlineData("/b", "/a", "/a has the log of t-0")]
+    [InlineData("/b", "/a", "/a contains the log of t-0")]
     public void A_change_of_the_directories_that_would_leave_logs_behind_is_refused(string directories, string metadata, string refusal)
     {
         using var broker = new TestBroker(("log.dirs", "/a"));

@@ -35,7 +35,7 @@ public sealed class ReadinessTests
         var seen = new HashSet<string>(StringComparer.Ordinal);
         var first = cluster.Begin(1);
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(5)));
-        Assert.Equal(["The node is starting: it waits until the controllers have elected a leader."], cluster.Node(1).ReasonsNotReady);
+        Assert.Equal(["The node is starting: it is waiting for the controllers to elect a leader."], cluster.Node(1).ReasonsNotReady);
         var others = Task.WhenAll(cluster.Begin(2), cluster.Begin(3));
         cluster.Run(async () =>
         {
@@ -46,8 +46,8 @@ public sealed class ReadinessTests
             }
         });
         cluster.World.RunUntil(Task.WhenAll(first, others), TimeSpan.FromMinutes(1), "The start");
-        Assert.Contains(seen, reason => reason.EndsWith("has registered this broker.", StringComparison.Ordinal));
-        Assert.Contains("The node is starting: it waits until the controller has unfenced this broker.", seen);
+        Assert.Contains(seen, reason => reason.EndsWith("to register this broker.", StringComparison.Ordinal));
+        Assert.Contains("The node is starting: it is waiting for the controller to unfence this broker.", seen);
     }
 
     [Fact]

@@ -42,7 +42,7 @@ public sealed class AuditAllowanceTests
         await Task.WhenAll(guesses);
         _time.Advance(TimeSpan.FromMinutes(1));
         AssertLogged("10.0.0.1:7 on the listener HTTP: The password of admin is wrong.");
-        AssertLogged("1999 more refused logins of User:admin");
+        AssertLogged("1999 more authentication failures from User:admin");
         Assert.InRange(_log.Count, 1_000, 1_200);
 
         Task<LoginOutcome> LogInAsync(string host, string password) => node.LogInOverHttpAsync(new(host, 7), "admin", password, default);

@@ -71,13 +71,13 @@ public sealed class GroupEventTests
         });
         var waiting = Assert.Single(broker.Log, entry => entry.EventId == EventIds.GroupWaiting);
         Assert.StartsWith(
-            "Group g has been rebalancing for 5 s, because these members have not joined again: " + dead,
+            "Group g has been rebalancing for 5 s, because these members have not rejoined: " + dead,
             waiting.Message,
             StringComparison.Ordinal
         );
         var ended = broker.Log.FindLast(entry => entry.EventId == EventIds.GroupRebalanced)!.Message;
         Assert.Contains(
-            $"joined; it waited for {dead}, which did not join again. Generation: 2, members: 1",
+            $"joined; it waited for {dead}, which did not rejoin. Generation: 2, members: 1",
             ended,
             StringComparison.Ordinal
         );

@@ -34,10 +34,10 @@ public sealed class IncidentTests
         );
         var follower = Only(cluster, EventIds.ControllerFollowed);
         Assert.Equal((6 - dead - controller, Microsoft.Extensions.Logging.LogLevel.Information), (follower.Node, follower.Level));
-        Assert.StartsWith($"Controller {controller} is the active one", follower.Message, StringComparison.Ordinal);
+        Assert.StartsWith($"Controller {controller} is the active controller", follower.Message, StringComparison.Ordinal);
         var fenced = Only(cluster, EventIds.BrokerFenced);
         Assert.Equal(
-            (controller, $"Broker {dead} is fenced: its connection broke and it did not come back"),
+            (controller, $"Broker {dead} is fenced: its connection broke and it did not reconnect"),
             (fenced.Node, fenced.Message)
         );
         var moved = Only(cluster, EventIds.LeadersMoved);
@@ -84,7 +84,7 @@ public sealed class IncidentTests
         Assert.Equal(full, line.Node);
         Assert.StartsWith("The disk of /data is full", line.Message, StringComparison.Ordinal);
         Assert.Contains(cluster.Log, entry => entry.EventId == EventIds.LeadersMoved);
-        Assert.Equal(["The disk of /data is full: its partitions take no more records."], cluster.Node(full).ReasonsNotReady);
+        Assert.Equal(["The disk of /data is full: its partitions reject writes."], cluster.Node(full).ReasonsNotReady);
 
         cluster.Machine(full).Disk.Faults.IsFull = null;
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(20)));

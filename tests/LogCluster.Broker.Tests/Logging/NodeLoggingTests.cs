@@ -32,8 +32,8 @@ public sealed class NodeLoggingTests
         );
         Assert.InRange(_log.Count, 50, 150);
         var summaries = _log.FindAll(entry => entry.EventId == EventIds.EventsLeftOut);
-        Assert.Matches(@"^Left out of the last .*: \d+ more events InvalidFrame$", summaries[0].Message);
-        Assert.Contains("Left out of the last 10 min: ", summaries[^1].Message, StringComparison.Ordinal);
+        Assert.Matches(@"^Suppressed in the last .*: \d+ more events InvalidFrame$", summaries[0].Message);
+        Assert.Contains("Suppressed in the last 10 min: ", summaries[^1].Message, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -44,7 +44,7 @@ public sealed class NodeLoggingTests
     {
         var fault = Assert.Throws<BrokerConfigurationException>(() => LogLevels.From(NodeConfig.Of(("logcluster.log.levels", levels))));
         Assert.Equal(
-            $"logcluster.log.levels has {levels}, but needs AREA:LEVEL with an area of node, controller, storage, replication, "
+            $"logcluster.log.levels has {levels}, but requires AREA:LEVEL with an area of node, controller, storage, replication, "
                 + "groups, network, transactions, audit and a level of fatal, error, warn, info, debug, trace.",
             fault.Message
         );

@@ -109,7 +109,7 @@ public sealed class SecondProtocolTests : IDisposable
     }
 
     [Theory]
-    [InlineData("put jobs x", "without a login")]
+    [InlineData("put jobs x", "before authenticating")]
     [InlineData("login shop wrong", "Refused")]
     public void Nothing_passes_without_a_login(string command, string reason)
     {

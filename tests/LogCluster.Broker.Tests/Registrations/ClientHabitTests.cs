@@ -101,7 +101,7 @@ public sealed class ClientHabitTests
                     "POST /subjects/greedy/versions",
                     Body($"{{'type':'int','doc':'{count++}{new string('x', 400_000)}'}}")
                 );
-            Assert.Contains("left for others", reply, StringComparison.Ordinal);
+            Assert.Contains("left for other users", reply, StringComparison.Ordinal);
             Assert.True(cluster.World.Now - startedAt > TimeSpan.FromSeconds(3 * count));
 
             // From now on this client counts as another tenant.

@@ -221,7 +221,7 @@ public sealed class RegistryApiTests
             var large = $"{{'type':'int','doc':'{new string('x', 800_000)}'}}";
             await node.RegisterAsync(1, "a", large);
             await node.RegisterAsync(1, "b", large);
-            await node.ExpectAsync("used up", "POST /subjects/c/versions", Body(large));
+            await node.ExpectAsync("memory limit is reached", "POST /subjects/c/versions", Body(large));
             await node.ExpectAsync("[1]", "DELETE /subjects/a");
             await node.ExpectAsync("[1]", "DELETE /subjects/a?permanent=true");
             await node.RegisterAsync(1, "c", large);

@@ -17,9 +17,9 @@ public sealed class SchemaDemandTests
     [Theory]
     [InlineData("id", Valid + "more", null)]
     [InlineData("full", "\0\0\0\0\u0003", null)]
-    [InlineData("id", "text", "has no id")]
+    [InlineData("id", "text", "has no schema id")]
     [InlineData("id", "\0\0\0\0\u0002\u0002", "has the schema 2, which is not registered for t-value")]
-    [InlineData("full", Valid + "more", "does not fit its schema 1")]
+    [InlineData("full", Valid + "more", "does not match its schema 1")]
     public void A_refusal_names_the_record_and_the_reason(string validation, string value, string? reason) =>
         Run(async node =>
         {
@@ -49,7 +49,7 @@ public sealed class SchemaDemandTests
             foreach (var bad in new[] { 48, 49, 50, 51, 400 })
             {
                 var response = await ProduceAsync(node, Batches.Of([.. values[..bad], "\0\0\0\0\u0001[]"]));
-                Assert.StartsWith($"The value of record {bad} does not fit", response.ErrorMessage);
+                Assert.StartsWith($"The value of record {bad} does not match", response.ErrorMessage);
             }
 
             Assert.Equal(0, (await ProduceAsync(node, Batches.Idempotent(5, 0, 0, values))).BaseOffset);

@@ -127,7 +127,7 @@ public sealed class TakeOverTests
                 await node.SeedAsync(Stored("a", 1, 1, "'int'"));
                 await node.JoinAloneAsync("theirs");
                 await node.RegisterAsync(1, "a", "'int'");
-                await node.ExpectAsync("Another registry still runs", "POST /subjects/a/versions", Body("'long'"));
+                await node.ExpectAsync("Another registry is still running", "POST /subjects/a/versions", Body("'long'"));
             },
             ("schema.registry.group.id", "theirs")
         );

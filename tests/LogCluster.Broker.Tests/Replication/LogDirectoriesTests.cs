@@ -134,7 +134,7 @@ public sealed class LogDirectoriesTests
             await cluster.Delay(TimeSpan.FromSeconds(1));
         });
         Assert.StartsWith(
-            "The log directory /b failed and is offline until the node is started again: ",
+            "The log directory /b failed and is offline until the node restarts: ",
             Assert.Single(cluster.Log, entry => entry.EventId == EventIds.DirectoryFailed).Message,
             StringComparison.Ordinal
         );

@@ -205,7 +205,7 @@ public sealed class StoreIdentityTests
     {
         using var cluster = Create(1);
         cluster.FillAndOffload(1);
-        cluster.Bucket.Faults = (_, _) => throw new IOException("s3://bucket answers InvalidObjectState (403)");
+        cluster.Bucket.Faults = (_, _) => throw new IOException("s3://bucket responded with InvalidObjectState (403)");
         cluster.Run(() => cluster.UntilAsync(() => cluster.StoreProblemOf(1).Contains("adopt-store 1", StringComparison.Ordinal)));
     }
 

@@ -172,7 +172,7 @@ public sealed class TieredQueueTests : IDisposable
         _node.Configure(ConfigResource.TopicType, QueueTopic, ("remote.log.delete.on.disable", "true"));
         var refused = _node.TryConfigure(ConfigResource.TopicType, QueueTopic, TieringKey, "false");
         Assert.Equal(ErrorCode.InvalidConfig, refused.ErrorCode);
-        Assert.Contains("would lose its messages in the bucket", refused.ErrorMessage, StringComparison.Ordinal);
+        Assert.Contains("would lose its messages in tiered storage", refused.ErrorMessage, StringComparison.Ordinal);
 
         _node.Configure(ConfigResource.TopicType, QueueTopic, ("local.retention.ms", "-2"), ("remote.log.copy.disable", "true"));
         _node.Wait(10);
@@ -319,8 +319,8 @@ public sealed class TieredQueueTests : IDisposable
     [Theory]
     [InlineData("x-max-priority", 3, "priorities")]
     [InlineData("x-queue-type", "quorum", "priorities")]
-    [InlineData("x-max-length", 100, "a limit of its length")]
-    [InlineData("x-max-length-bytes", 100, "a limit of its length")]
+    [InlineData("x-max-length", 100, "a length limit")]
+    [InlineData("x-max-length-bytes", 100, "a length limit")]
     public void A_queue_that_must_scan_its_backlog_refuses_tiering(string argument, object value, string reason)
     {
         _node.Broker.RunAmqp(channel => channel.DeclareAsync(Queue, new() { [argument] = value }));
@@ -333,7 +333,7 @@ public sealed class TieredQueueTests : IDisposable
         const string Short = """{"pattern":"^work$","definition":{"max-length":5}}""";
         _node.Broker.RunAmqp(channel => channel.DeclareAsync(Queue));
         Assert.Equal(201, Policy("PUT", "short", Short).Status);
-        AssertRefusesTiering("a limit of its length");
+        AssertRefusesTiering("a length limit");
         Assert.Equal(201, Policy("PUT", "higher", """{"pattern":"","priority":1,"definition":{"message-ttl":5}}""").Status);
         _node.Configure(ConfigResource.TopicType, QueueTopic, Tiered);
 

@@ -13,8 +13,8 @@ public sealed class TieredStatusTests
 {
     [Theory]
     [InlineData(BucketFault.Refuses, "SlowDown (503)")]
-    [InlineData(BucketFault.Hangs, "has not answered for 60 seconds")]
-    [InlineData(BucketFault.IsSlow, "the copies are slower than the producers")]
+    [InlineData(BucketFault.Hangs, "has not responded for 60 seconds")]
+    [InlineData(BucketFault.IsSlow, "uploads are slower than the producers")]
     public void A_broker_says_why_copies_are_behind_and_how_fast_the_rest_grows(BucketFault fault, string problem)
     {
         using var cluster = Create(1);
@@ -39,8 +39,8 @@ public sealed class TieredStatusTests
 
             cluster.Bucket.Faults = (_, _) => BucketFault.None;
             await cluster.Delay(TimeSpan.FromSeconds(90));
-            var mended = await DescribeAsync(connection);
-            Assert.Equal(("", false, 0), (mended.BucketProblem, mended.IsCopyBehind, mended.UncopiedBytesPerSecond));
+            var repaired = await DescribeAsync(connection);
+            Assert.Equal(("", false, 0), (repaired.BucketProblem, repaired.IsCopyBehind, repaired.UncopiedBytesPerSecond));
         });
     }
 

@@ -136,7 +136,7 @@ public sealed partial class PageCommandsTests : IDisposable
     private static void Judge(string line, int exitCode, string printed)
     {
         // Sentences name some commands without their arguments.
-        string[] requests = [": specify the ", "is required", "needs --cluster-id"];
+        string[] requests = [": specify the ", "is required", "requires --cluster-id"];
         var isUnderstood = exitCode == 1 || (exitCode == 2 && requests.Any(printed.Contains));
         Assert.True(
             exitCode == 0 || (isUnderstood && !UserPages.Examples.Contains(line, StringComparer.Ordinal)),

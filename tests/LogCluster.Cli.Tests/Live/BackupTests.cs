@@ -23,7 +23,7 @@ public sealed class BackupTests : IDisposable
         await logctl.LinesAsync("backup now");
         Assert.Equal(["hurt ok", "sound ok"], await logctl.ColumnsAsync("backup status", "topic", "state"));
         Assert.Contains("you can restore it", $"{await logctl.RunAsync("topics delete hurt")}", StringComparison.Ordinal);
-        (await logctl.RunAsync("restore topic hurt --execute")).Failed(1, "never writes over");
+        (await logctl.RunAsync("restore topic hurt --execute")).Failed(1, "never overwrites");
         (await logctl.RunAsync("restore topic other")).Failed(1, "has no topic other");
 
         var times = await logctl.ColumnsAsync("backup list", "time");

@@ -100,5 +100,5 @@ public sealed class LostMajorityTests
     }
 
     private static bool AsksToTryAgain(CommandResult result) =>
-        result.Lines.Any(line => line.Contains("Try again in a few seconds", StringComparison.Ordinal));
+        result.Lines.Any(line => line.Contains("Retry in a few seconds", StringComparison.Ordinal));
 }

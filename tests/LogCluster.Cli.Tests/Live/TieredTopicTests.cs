@@ -208,7 +208,7 @@ public sealed class TieredTopicTests : IDisposable
         // Opening a named pipe blocks like a lost NFS server.
         await new Tool("mkfifo", $"{Bucket}.pipe").RunAsync();
         await new Tool("mv", $"{Bucket}.pipe", Directory.GetFiles(Bucket).Single()).RunAsync();
-        await UntilHealthSaysAsync(logctl, "has not answered for 10 seconds");
+        await UntilHealthSaysAsync(logctl, "has not responded for 10 seconds");
         Assert.Equal(0, (await node.TerminateAsync()).ExitCode);
     }
 

@@ -178,7 +178,7 @@ public sealed class TypedByMistakeTests(LiveBroker live) : IClassFixture<LiveBro
         var secret = directory.Write("secret.properties", "# our cluster\nsecurity.protocol = SASL_SSL\nsasl.mechanism=PLAIN\n");
         (await Logctl.RunAsync($"topics --list --command-config {secret}")).Failed(
             2,
-            "A login with PLAIN needs username and password in sasl.jaas.config or a JAAS file."
+            "Authentication with PLAIN requires username and password in sasl.jaas.config or a JAAS file."
         );
         (await Logctl.RunAsync("topics --list --command-config /nonexistent/file")).Failed(2, "--command-config /nonexistent/file");
     }

@@ -83,7 +83,7 @@ public sealed class AmqpNodeTests
         );
         await nodes.Nodes[0].TerminateAsync();
 
-        Assert.DoesNotContain(nodes.Nodes[0].Lines, line => line.Contains("wait in share group"));
+        Assert.DoesNotContain(nodes.Nodes[0].Lines, line => line.Contains("are blocked in share group"));
     }
 
     [Fact]

@@ -145,7 +145,7 @@ public sealed class RabbitUserTests : IDisposable
     }
 
     [Theory]
-    [InlineData("default_user = app", "has created guest")]
+    [InlineData("default_user = app", "start created guest")]
     [InlineData("", "enable no authorizer")]
     public async Task A_changed_configuration_that_would_admit_strangers_prevents_startup(string changed, string error)
     {

@@ -43,7 +43,7 @@ public sealed class HttpTests
         {
             var response = await Http.GetAsync($"http://{metrics}{path}");
             Assert.Equal((path, HttpStatusCode.NotFound), (path, response.StatusCode));
-            Assert.Contains("There are /health/live", await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+            Assert.Contains("endpoints are /health/live", await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         }
     }
 
@@ -181,8 +181,8 @@ public sealed class HttpTests
     }
 
     [Theory]
-    [InlineData("nonsense", "which is no host:port")]
-    [InlineData("127.0.0.1:70000", "which is no host:port")]
+    [InlineData("nonsense", "which is not a valid host:port")]
+    [InlineData("127.0.0.1:70000", "which is not a valid host:port")]
     public async Task An_invalid_listener_stops_the_start(string listener, string because)
     {
         using var directory = new TemporaryDataDirectory();

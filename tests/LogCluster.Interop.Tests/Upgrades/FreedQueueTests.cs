@@ -64,7 +64,7 @@ public sealed class FreedQueueTests
     }
 
     private static bool IsTrouble(string line) =>
-        Array.Exists(["Unexpected failure", "damaged", "before it was done", "has lost its records"], text =>
+        Array.Exists(["Unexpected failure", "damaged", "before it was done", "before acknowledging", "has lost its records"], text =>
             line.Contains(text, StringComparison.Ordinal)
         );
 

@@ -27,7 +27,7 @@ public sealed class HostNamesTests
     public void A_look_up_outlives_the_attempts_that_time_out()
     {
         Names.Delay = TimeSpan.FromSeconds(5);
-        Assert.Equal("Cannot connect to name:9092: The name server has not responded yet.", Fail().Message);
+        Assert.Equal("Cannot connect to name:9092: The DNS server has not responded yet.", Fail().Message);
         Assert.False(ConnectFailures.IsRefusal(Fail()));
         Assert.Equal("first", Connect().Remote.Host);
         Assert.Equal(1, Names.LookUpCount);

@@ -105,7 +105,7 @@ public sealed class FormatTests
 
     [Theory]
     [InlineData("AVRO", Point, "{'x':1.5}", "$.x is 1.5")]
-    [InlineData("AVRO", Point, "{'y':1}", "$.y is no field")]
+    [InlineData("AVRO", Point, "{'y':1}", "$.y is not a field")]
     [InlineData("AVRO", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "0.001", "0.001")]
     [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{'n':-1}", "uint32 cannot hold")]
     [InlineData("PROTOBUF", "message A { required uint32 n=1; }", "{}", "missing")]
@@ -128,7 +128,7 @@ public sealed class FormatTests
     [InlineData("AVRO", "'Missing'", "not defined")]
     [InlineData("PROTOBUF", "message A {\n int32 a 1; }", "Line 2")]
     [InlineData("PROTOBUF", "message A { int32 a=1; int32 b=1; }", "twice")]
-    [InlineData("PROTOBUF", "import '/etc/passwd';", "needs a reference")]
+    [InlineData("PROTOBUF", "import '/etc/passwd';", "requires a reference")]
     [InlineData("PROTOBUF", "edition='2023'; enum E { A=1; }", "must be zero")]
     [InlineData("PROTOBUF", "edition='2023'; message A { optional int32 a=1; }", "field_presence")]
     [InlineData("PROTOBUF", WithOptions + "option (o)={r:1 a:1 b{}};", "oneof")]
@@ -137,7 +137,7 @@ public sealed class FormatTests
     [InlineData("PROTOBUF", "edition='2023'; message A { bytes a=1 [features.utf8_validation=NONE]; }", "requires a string")]
     [InlineData("PROTOBUF", "QgSAtRgB", "option number 50000")]
     [InlineData("JSON", "{'$ref':'http://127.0.0.1:1/a'}", "Nothing is fetched")]
-    [InlineData("JSON", "{'type':'record'}", "no type")]
+    [InlineData("JSON", "{'type':'record'}", "not a JSON Schema type")]
     [InlineData("XML", "<a/>", "unknown")]
     public void A_wrong_schema_is_explained(string format, string schema, string reason) => Refuses(reason, () => Quoted(format, schema));
 

@@ -34,8 +34,8 @@ public sealed class OpenIdTests : IAsyncLifetime
     [InlineData("""{"sub":""}""", "lacks the claim sub")]
     [InlineData("{}", "no valid signature", "none")]
     [InlineData("{}", "no valid signature", "HS256")]
-    [InlineData("""{"issuer":"http://other"}""", "describes another issuer")]
-    [InlineData("""{"issuer":7}""", "not the JSON")]
+    [InlineData("""{"issuer":"http://other"}""", "reports another issuer")]
+    [InlineData("""{"issuer":7}""", "not valid OpenID Connect JSON")]
     [InlineData("""{"authorization_endpoint":"javascript:alert(1)"}""", "no usable authorization_endpoint")]
     [InlineData("""{"jwks_uri":"file:///etc/passwd"}""", "no usable jwks_uri")]
     public async Task A_false_token_or_description_is_refused(string overrides, string reason, string algorithm = "RS256")
@@ -164,7 +164,7 @@ public sealed class OpenIdTests : IAsyncLifetime
     public async Task Without_a_listener_for_tokens_the_console_does_not_lend_the_open_listener_of_the_nodes()
     {
         await using var node = await StartNodeAsync("sasl.enabled.mechanisms=SCRAM-SHA-512");
-        await UntilLoggedAsync(node, "needs a listener with OAUTHBEARER");
+        await UntilLoggedAsync(node, "requires a listener with OAUTHBEARER");
     }
 
     private static Task UntilLoggedAsync(BrokerProcess node, string text) =>

@@ -16,20 +16,20 @@ public sealed class RefusedSettingsTests
     [InlineData("must have the form", Sasl, Plain, GuardedListener.Jaas + " user_a=\"hush;")]
     [InlineData("names com.example.Ldap", Sasl, Plain, "sasl.jaas.config=com.example.Ldap required password=hush;")]
     [InlineData(
-        "is a.B, but LogCluster runs no Java",
+        "is a.B, but LogCluster cannot run Java",
         Sasl,
         Plain,
         "listener.name.sasl_plaintext.plain.sasl.server.callback.handler.class=a.B"
     )]
-    [InlineData("is a.B, but LogCluster runs no Java", "principal.builder.class=a.B")]
+    [InlineData("is a.B, but LogCluster cannot run Java", "principal.builder.class=a.B")]
     [InlineData("is SASL_SSL, but no listener", "security.inter.broker.protocol=SASL_SSL")]
-    [InlineData("TLS needs a certificate", "listeners=SSL://:1")]
+    [InlineData("TLS requires a certificate", "listeners=SSL://:1")]
     [InlineData("Cannot read ssl.keystore.location", "listeners=SSL://:1", "ssl.keystore.location=/missing")]
     [InlineData("cannot be opened", "listeners=SSL://:1", "ssl.keystore.key=hush")]
     [InlineData("CONTROLLER has no entry", "listeners=SSL://:1,CONTROLLER://:2", "controller.listener.names=CONTROLLER")]
-    [InlineData("needs SCRAM-SHA-256=[", "logcluster.initial.scram.users=SCRAM-SHA-256=[name=a,password=hush,iterations=1]")]
-    [InlineData("Write listener.name.sasl_ssl.ssl", "listeners=SASL_SSL://:1", "listener.name.sasl.ssl.ssl.client.auth=required")]
-    [InlineData("Write listener.name.ssl.ssl", "listeners=SSL://:1", "listener.name.SSL.ssl.client.auth=required")]
+    [InlineData("requires SCRAM-SHA-256=[", "logcluster.initial.scram.users=SCRAM-SHA-256=[name=a,password=hush,iterations=1]")]
+    [InlineData("Use listener.name.sasl_ssl.ssl", "listeners=SASL_SSL://:1", "listener.name.sasl.ssl.ssl.client.auth=required")]
+    [InlineData("Use listener.name.ssl.ssl", "listeners=SSL://:1", "listener.name.SSL.ssl.client.auth=required")]
     [InlineData("two protocols", "listeners=A://:1", "listener.security.protocol.map=A:SSL,a:PLAINTEXT")]
     [InlineData("names com.example.Ldap", Sasl, OAuth, "sasl.jaas.config=com.example.Ldap required;")]
     [InlineData("has oauth.custom.claim.check", Sasl, OAuth, GuardedListener.Jaas + " oauth.custom.claim.check=hush;")]

@@ -96,7 +96,7 @@ public sealed class RenewalTests : IDisposable
         var context = Open(BetweenNodes);
         _ca.Write("ca.crt", next.Root.ExportCertificatePem());
         Assert.False(Takes(context, _ca.Issue("CN=node")));
-        Assert.Contains("would refuse each other", Assert.Single(_reports), StringComparison.Ordinal);
+        Assert.Contains("would reject each other", Assert.Single(_reports), StringComparison.Ordinal);
         Assert.True(Takes(context, next.Issue("CN=node")));
     }
 

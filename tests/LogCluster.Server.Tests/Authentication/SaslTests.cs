@@ -120,7 +120,7 @@ public sealed class SaslTests : IAsyncLifetime
         var signature = scram.Hmac(scram.Hash(key), Encoding.UTF8.GetBytes($"n=alice,r=abc,{challenge.Answer},{last}"));
         var proof = Convert.ToBase64String(key.Zip(signature, (a, b) => (byte)(a ^ b)).ToArray());
         var refusal = await Record.ExceptionAsync(() => challenge.Next($"{last},p={proof}"));
-        Assert.Equal(isAccepted ? null : "The nonce is not that of this login.", refusal?.Message);
+        Assert.Equal(isAccepted ? null : "The nonce does not match this authentication exchange.", refusal?.Message);
     }
 
     /// <summary>Nanoseconds cannot be measured on a shared machine, so this reads the code.</summary>

@@ -71,7 +71,7 @@ public sealed class SecuredClusterTests
             file
         ).OutputAsync();
         Assert.True(read == string.Join('\n', values) + '\n');
-        Assert.DoesNotMatch($"{SecuredNode.Password}|Exception|without a login", string.Join('\n', nodes.SelectMany(node => node.Lines)));
+        Assert.DoesNotMatch($"{SecuredNode.Password}|Exception|without authentication|before authenticating", string.Join('\n', nodes.SelectMany(node => node.Lines)));
 
         BrokerProcess Create(int i) =>
             BrokerProcess.Create([.. common, $"node.id={i + 1}", $"listeners=SASL_SSL://{addresses[i]},CONTROLLER://{addresses[i + 3]}"]);
@@ -93,6 +93,6 @@ public sealed class SecuredClusterTests
         Assert.DoesNotMatch("libssl", await File.ReadAllTextAsync($"/proc/{node.ProcessId}/maps"));
         await node.TerminateAsync();
         Assert.Matches("listener.name.typo", string.Join('\n', node.Lines));
-        Assert.Contains("gets in without a login on PLAINTEXT://:", string.Join('\n', node.Lines), StringComparison.Ordinal);
+        Assert.Contains("connect without authentication on PLAINTEXT://:", string.Join('\n', node.Lines), StringComparison.Ordinal);
     }
 }

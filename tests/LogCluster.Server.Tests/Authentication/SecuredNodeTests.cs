@@ -174,17 +174,17 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     [Fact]
     public async Task Logctl_says_what_it_lacks()
     {
-        Assert.Contains("speaks TLS", await ErrorAsync(node.Sasl), StringComparison.Ordinal);
+        Assert.Contains("uses TLS", await ErrorAsync(node.Sasl), StringComparison.Ordinal);
         Assert.Contains("not trusted here", await ErrorAsync(node.Sasl, "security.protocol=SSL"), StringComparison.Ordinal);
         Assert.Contains("requires authentication with PLAIN or", await ErrorAsync(node.Sasl, ByCertificate), StringComparison.Ordinal);
         Assert.Contains("may require a client certificate", await ErrorAsync(node.Ssl, ByCertificate[..2]), StringComparison.Ordinal);
-        Assert.Contains("has no SASL", await ErrorAsync(node.Ssl, [.. node.Login("PLAIN"), node.AliceStore]), StringComparison.Ordinal);
+        Assert.Contains("does not use SASL", await ErrorAsync(node.Ssl, [.. node.Login("PLAIN"), node.AliceStore]), StringComparison.Ordinal);
         Assert.Contains(
             "credentials are not valid",
             await ErrorAsync(node.Sasl, [.. node.Login("SCRAM-SHA-256"), SecuredNode.ScramLogin(SecuredNode.Password)]),
             StringComparison.Ordinal
         );
-        Assert.Matches("Refused .* on the listener SASL_SSL: The client does not speak TLS", string.Join('\n', node.Process.Lines));
+        Assert.Matches("Refused .* on the listener SASL_SSL: The client does not use TLS", string.Join('\n', node.Process.Lines));
 
         async Task<string> ErrorAsync(string address, params string[] properties) =>
             (await node.Logctl(address, properties, "topics", "create", "x").TryAsync()).Errors;

@@ -63,8 +63,8 @@ public sealed class TlsTests : IDisposable
     public async Task A_client_of_the_wrong_protocol_is_told_so()
     {
         await using var server = Listen();
-        Assert.Contains("speaks TLS: set security.protocol", await server.TryAsync(), StringComparison.Ordinal);
-        Assert.Contains("does not speak TLS", await server.NextRefusalAsync(), StringComparison.Ordinal);
+        Assert.Contains("uses TLS: set security.protocol", await server.TryAsync(), StringComparison.Ordinal);
+        Assert.Contains("does not use TLS", await server.NextRefusalAsync(), StringComparison.Ordinal);
         await using var plain = new GuardedListener("sasl.enabled.mechanisms=SCRAM-SHA-256");
         Assert.Contains("as a listener without TLS does", await plain.TryAsync(Ssl, _ca.Trust), StringComparison.Ordinal);
     }

@@ -47,7 +47,7 @@ public sealed class OtlpTests
             durations.All(bounds).Sum(field => field.Bytes.Length) + sizeof(long),
             durations.All(bucketCounts).Sum(field => field.Bytes.Length)
         );
-        await LoggedAsync(broker, "Metrics reach");
+        await LoggedAsync(broker, "Resumed sending metrics");
         Assert.DoesNotContain("Kestrel", await File.ReadAllTextAsync($"/proc/{broker.ProcessId}/maps"), StringComparison.Ordinal);
         Assert.Equal(0, (await broker.TerminateAsync()).ExitCode);
     }

@@ -17,13 +17,13 @@ public sealed class KafkaValidationTests : IDisposable
 
         "authorizers are not supported",
         "replica.selector.class is",
-        "runs no Java classes",
+        "cannot run Java classes",
         // Kafka notices it only when it listens.
-        "TLS needs a certificate",
+        "TLS requires a certificate",
         // Mistakes that Kafka ignores.
         "class is not set",
-        "controller.quorum.voters names node 1 more than once",
-        "leaves the nodes no time",
+        "controller.quorum.voters lists node 1 more than once",
+        "is too short for the nodes",
         // A broker registers before it listens.
         "has port 0",
     ];

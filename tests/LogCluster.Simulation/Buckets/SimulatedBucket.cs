@@ -133,7 +133,7 @@ public sealed class SimulatedBucket(SimulatedWorld world)
             }
 
             if (fault is BucketFault.Refuses or BucketFault.LosesResponse or BucketFault.TakesEffectLate)
-                throw new IOException("the bucket answers SlowDown (503)");
+                throw new IOException("the bucket responded with SlowDown (503)");
         }
 
         public void Dispose() { }

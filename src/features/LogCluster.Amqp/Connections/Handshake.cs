@@ -151,7 +151,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         if (outcome == LoginOutcome.Refused)
             throw new AmqpException(
                 ReplyCode.AccessRefused,
-                $"Login was refused using authentication mechanism {start.Mechanism}. The log of the node says why."
+                $"Login was refused using authentication mechanism {start.Mechanism}. For details see the broker logfile."
             );
     }
 }

@@ -34,7 +34,7 @@ internal sealed class MethodReader(AmqpConnection connection, ClientSession sess
                 ReadBody(content, payload.Span);
                 return default;
             default:
-                throw new AmqpException(ReplyCode.UnexpectedFrame, $"a frame of the type {type} is out of place on channel {channel}")
+                throw new AmqpException(ReplyCode.UnexpectedFrame, $"unexpected frame of type {type} on channel {channel}")
                 {
                     Method = content?.Method.Id ?? MethodId.None,
                 };
@@ -98,7 +98,10 @@ internal sealed class MethodReader(AmqpConnection connection, ClientSession sess
     private void ReadBody(Content content, ReadOnlySpan<byte> piece)
     {
         if ((ulong)piece.Length > content.MissingBytes)
-            throw new AmqpException(ReplyCode.FrameError, "a body is longer than its header says") { Method = content.Method.Id };
+            throw new AmqpException(ReplyCode.FrameError, "a message body is longer than its header declares")
+            {
+                Method = content.Method.Id,
+            };
         if (content.IsKept)
             piece.CopyTo(content.Bytes!.Value.Span[^(int)content.MissingBytes..]);
         content.MissingBytes -= (ulong)piece.Length;

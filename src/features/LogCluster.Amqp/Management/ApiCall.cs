@@ -143,7 +143,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
         for (var endMs = Node.MonotonicMs + TimeoutMs; !await attempt(); await Node.PauseAsync(RetryPauseMs))
         {
             if (Node.IsStopped || Node.MonotonicMs >= endMs)
-                throw new IOException("The node has waited too long for other nodes.");
+                throw new IOException("The node timed out waiting for other nodes.");
         }
     }
 

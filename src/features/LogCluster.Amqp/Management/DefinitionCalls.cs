@@ -30,7 +30,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         var policies = new PolicyCalls(call).Visible(host);
         var entries = call.All<Destination>(host).FindAll(entry => entry is not AmqpQueue { Record.Connection.IsZero: false });
         if (!entries.TrueForAll(call.Sees))
-            throw new AmqpException(ReplyCode.AccessRefused, "an export needs the right to describe all its queues and exchanges");
+            throw new AmqpException(ReplyCode.AccessRefused, "an export requires permission to describe all its queues and exchanges");
         (string Name, IEnumerable<JsonObject> Rows)[] sections =
         [
             ("parameters", new ParameterCalls(call).Visible(host)),
@@ -171,7 +171,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             await new UserCalls(call).PutAllAsync(users);
         else
             (await new UserCalls(call).InstallAsync(users)).ForEach(user =>
-                Warn?.Invoke($"the user '{user}' keeps the password that somebody has set for it")
+                Warn?.Invoke($"the user '{user}' keeps the password that was set explicitly")
             );
     }
 
@@ -201,7 +201,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         users.RequireReading();
         return names.TrueForAll(users.MaySee)
             ? (names.ConvertAll(new UserCalls(call).RowOf), new PermissionCalls(call).Visible(host: null, user: null))
-            : throw new AmqpException(ReplyCode.AccessRefused, "an export needs the right to see all users that have permissions");
+            : throw new AmqpException(ReplyCode.AccessRefused, "an export requires permission to see all users that have permissions");
     }
 
     private static JsonObject WithoutHost(JsonObject row)

@@ -122,7 +122,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
             return;
         // Two systems may have given one name to different people. The operator's own file replaces no such password anyway.
         if (new UserCalls(call).Check(user, entry) is not null && call.Users.IsForeign(user) && call.Request.Caller != AmqpAccess.Installer)
-            throw AmqpException.Precondition($"'{user}' is a user of Kafka's protocol, whose password and rights no import takes over");
+            throw AmqpException.Precondition($"'{user}' is a Kafka user, whose password and permissions an import cannot replace");
     }
 
     /// <summary>

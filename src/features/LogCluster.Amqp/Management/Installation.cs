@@ -60,7 +60,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             // A file may name guest on purpose. Otherwise it stems from a start without this user, who was meant to replace it.
             if (User is not (null or { Name: ClientLogin.Guest, Password: ClientLogin.Guest }) && Definitions is [] && AdmitsGuest(call))
                 throw AmqpException.Precondition(
-                    "an earlier start has created guest, who would still get in; use a new volume, or replace guest through the API first"
+                    "a previous start created guest, who could still connect; use a new volume, or replace guest through the API first"
                 );
         }
         catch (AmqpException e) when (ManagementResponse.Of(e).Status < 500)
@@ -88,14 +88,14 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             call.Node.Runtime.Authentication.AdmitsStrangers(listener.Split("://")[0].ToUpperInvariant())
         );
         if (open is not null)
-            throw AmqpException.Precondition($"guest would still get in at {open}, which asks for no login");
+            throw AmqpException.Precondition($"guest could still connect at {open}, which requires no authentication");
     }
 
     private static async Task PrepareAsync(ApiCall call)
     {
         // Release 0.9.0 would give the owner of these bindings no rights.
         if (call.Node.Authorizer.Policy is not null && call.Node.Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel)
-            throw AmqpException.Precondition("the upgrade of the cluster is not finalized");
+            throw AmqpException.Precondition("the cluster upgrade is not finalized");
         await call.ReadBodyAsync();
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
     }

@@ -69,7 +69,7 @@ internal static class ManagementApi
             case ["definitions" or "all-configuration" or "definitions-check"]:
                 return call.HostPermissions.HasAny
                     ? true
-                    : throw new AmqpException(ReplyCode.AccessRefused, "an import needs a right in some virtual host");
+                    : throw new AmqpException(ReplyCode.AccessRefused, "an import requires a permission in at least one virtual host");
             default:
                 return false;
         }

@@ -20,7 +20,8 @@ internal static class MissingFeatures
             _ => (false, (string?)null),
         };
         return isList && (host is null || call.HasHost(host)) ? call.Many<JsonObject>([], row => row)
-            : call.Path is ["auth", "attempts", ..] ? throw Refusal("counts of logins: read the metric logcluster_login_failures_total")
+            : call.Path is ["auth", "attempts", ..]
+                ? throw Refusal("authentication counters: read the metric logcluster_login_failures_total")
             : ManagementResponse.Missing;
     }
 
@@ -31,7 +32,7 @@ internal static class MissingFeatures
             // The cluster balances its leaders by itself, so there is nothing to change.
             ["rebalance", "queues"] when call.Node.Config.AutoLeaderRebalanceEnable => ManagementResponse.Done,
             ["rebalance", "queues"] => throw Refusal("such call: use logctl rebalance"),
-            _ => ManagementResponse.Error(405, "method_not_allowed", "LogCluster does not serve this call."),
+            _ => ManagementResponse.Error(405, "method_not_allowed", "LogCluster does not support this endpoint."),
         };
 
     private static AmqpException Refusal(string feature) => AmqpException.Precondition($"LogCluster has no {feature}");

@@ -67,7 +67,7 @@ internal sealed class UserCalls(ApiCall call)
             throw AmqpException.Precondition($"the password of '{user}' is in the configuration of the node, and would still work");
         var hash = HashIn(json);
         return user == ClientLogin.Guest && !call.AdmitsGuest && !Users.HasPassword(user) && RabbitHashes.Fits(hash ?? [], user)
-            ? throw AmqpException.Precondition("RabbitMQ admits guest only on loopback, but here anybody could use its usual password")
+            ? throw AmqpException.Precondition("RabbitMQ accepts guest only on loopback, but here any host could use its default password")
             : hash;
     }
 
@@ -159,7 +159,7 @@ internal sealed class UserCalls(ApiCall call)
     public static byte[]? HashIn(JsonInput json)
     {
         if (json.Find("password") is not null)
-            return json.Find("password_hash") is not null ? throw AmqpException.Precondition("give either password or password_hash")
+            return json.Find("password_hash") is not null ? throw AmqpException.Precondition("specify either password or password_hash")
                 : json.Text("password") is { Length: > 0 } password ? RabbitHashes.Of(password)
                 : RabbitHashes.OfNoPassword();
         if (json.Find("password_hash") is null)

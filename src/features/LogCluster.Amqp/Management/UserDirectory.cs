@@ -25,10 +25,10 @@ internal sealed class UserDirectory(ApiCall call)
 
     /// <summary>Why this cluster could not hold a user to its password and permissions, as a clause; null if it can.</summary>
     public string? Obstacle =>
-        !call.Node.Runtime.Authentication.HasScram ? "no listener asks for a login with SCRAM"
+        !call.Node.Runtime.Authentication.HasScram ? "no listener requires SCRAM authentication"
         : call.Node.Authorizer.Policy is not { AllowsWithoutAcl: false }
-            ? "only authorizer.class.name, without allow.everyone.if.no.acl.found, holds a user to its permissions"
-        : Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel ? "the upgrade of the cluster is not finalized"
+            ? "enforcing permissions requires authorizer.class.name, without allow.everyone.if.no.acl.found"
+        : Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel ? "the cluster upgrade is not finalized"
         : null;
 
     /// <summary>The users in the metadata. A restore without the backup key leaves them without passwords.</summary>
@@ -107,14 +107,14 @@ internal sealed class UserDirectory(ApiCall call)
     {
         if (!MayChange(user))
             call.Permissions.RequireOnCluster(
-                call.IsAdministrator ? $"user '{user}', which the tag administrator does not reach," : "users",
+                call.IsAdministrator ? $"user '{user}', whom the administrator tag does not cover," : "users",
                 AclOperation.Alter
             );
         if (Obstacle is { } obstacle)
             throw AmqpException.Precondition($"users and permissions cannot be set, because {obstacle}");
         // In ACLs these stand for all users, and for all strangers.
         if (user is "" or Acl.Wildcard || user == Principal.Anonymous.Name)
-            throw AmqpException.Precondition($"no user can have the name '{user}'");
+            throw AmqpException.Precondition($"'{user}' is not a valid user name");
     }
 
     /// <summary>Creates the users if necessary. Each may occur once.</summary>

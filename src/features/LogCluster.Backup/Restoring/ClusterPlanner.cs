@@ -39,7 +39,7 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         if (plan.Request.WithUsers == 1 || (plan.Request.WithUsers < 0 && isNewCluster))
             PlanAccess();
         else if (plan.Request.WithUsers < 0 && permissions.Count + plan.Point.UserCount > 0)
-            plan.Report.Notes.Add("Users, ACLs and quotas stay as they are. To add those of the backup, use --with-users.");
+            plan.Report.Notes.Add("Users, ACLs and quotas are unchanged. To restore them from the backup, use --with-users.");
     }
 
     /// <summary>Turns the saved broker defaults into overrides of the restored topics, where this cluster's defaults differ.</summary>
@@ -168,7 +168,9 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         if (plan.Point.Credentials.IsEmpty)
         {
             if (plan.Point.UserCount > 0)
-                plan.Report.Notes.Add("The backup was made without a key, so it has no credentials. Give the users new passwords.");
+                plan.Report.Notes.Add(
+                    "The backup was created without a key, so it contains no credentials. Set new passwords for the users."
+                );
             return [];
         }
 

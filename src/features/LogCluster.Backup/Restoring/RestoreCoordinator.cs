@@ -31,7 +31,7 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
                 (running.Scope, running.Name, running.VirtualHost, running.NewName, running.AtMs)
                 != (request.Scope, request.Name, request.VirtualHost, request.NewName, request.AtMs)
             )
-                throw new InvalidDataException("another restore is running; wait for it, or end it with logctl restore cancel");
+                throw new InvalidDataException("another restore is running; wait for it, or cancel it with logctl restore cancel");
             if (VersionPrefix.Encode(running).AsSpan().SequenceEqual(VersionPrefix.Encode(request)))
                 return job.Plan.Report;
         }

@@ -87,20 +87,20 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             && availableBytes < neededBytes
         )
             throw new InvalidDataException(
-                $"the restore needs about {neededBytes / 1e6:F0} MB per broker, but one has only {availableBytes / 1e6:F0} MB available; "
-                    + "add disk space, restore less with --except or --replicas, or use --ignore-disk-space"
+                $"the restore requires about {neededBytes / 1e6:F0} MB per broker, but one has only {availableBytes / 1e6:F0} MB "
+                    + "available; add disk space, restore less with --except or --replicas, or use --ignore-disk-space"
             );
     }
 
     private void PlanTopicsAndQueues()
     {
         if (Request.NewName.Length > 0 && (Selection.IsWide || Selection.Queues.Exists(queue => queue.DelayTopic.Length > 0)))
-            throw new InvalidDataException("only one topic or one queue can get another name");
+            throw new InvalidDataException("only a single topic or queue can be restored under another name");
         if (Selection is { Scope: RestoreScope.Queue, Queues.Count: > 1 })
             throw new InvalidDataException($"several virtual hosts have a queue {Request.Name}; choose one with --vhost");
         if (Request.ReplicationFactor > image.Brokers.Count)
             throw new InvalidDataException(
-                $"{Request.ReplicationFactor} replicas need as many brokers, but the cluster has {image.Brokers.Count}"
+                $"replication factor {Request.ReplicationFactor} requires as many brokers, but the cluster has {image.Brokers.Count}"
             );
         foreach (var topic in Selection.Topics.Where(topic => !Selection.IsOfQueue(ConfigResource.Topic(topic.Name))))
         {
@@ -109,7 +109,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                 continue;
             var name = Selection.Scope == RestoreScope.Topic && Request.NewName.Length > 0 ? Request.NewName : topic.Name;
             if (TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is { IsBackedUp: false })
-                throw new InvalidDataException($"a topic cannot have the name {Excerpt.Of(name)}");
+                throw new InvalidDataException($"{Excerpt.Of(name)} is not a valid topic name");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
             var item = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
             PlanTopic(topic, name, item, queueId: null);
@@ -121,7 +121,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         Selection.Queues.ForEach(PlanQueue);
         if (!Selection.IsWide && plan.Report.Items[0] is { State: RestoreState.Exists } taken)
             throw new InvalidDataException(
-                $"the {taken.Kind} {taken.Name} exists, and a restore never writes over one; give the copy another name with --as"
+                $"the {taken.Kind} {taken.Name} exists, and a restore never overwrites data; choose another name with --as"
                     + string.Concat(plan.Report.Notes.Select(note => $". {note.TrimEnd('.')}"))
             );
     }
@@ -141,12 +141,12 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         && (origin.BackupId, origin.TimeMs, origin.TopicId) == (plan.Archive.Id, plan.Point.TimeMs, topic.Id)
             ? (image.IsRestoring(name) ? RestoreState.Pending : RestoreState.Restored)
         : image.IsRestoring(name)
-            ? throw new InvalidDataException($"another restore has begun {name}; repeat that one, or end it with logctl restore cancel")
+            ? throw new InvalidDataException($"another restore of {name} is unfinished; rerun it, or cancel it with logctl restore cancel")
         : RestoreState.Exists;
 
     private BackupResponse.RestoreItem AddItem(string kind, string name, RestoreState state)
     {
-        var problem = state == RestoreState.Failed ? "its first copy was not finished at this point" : "";
+        var problem = state == RestoreState.Failed ? "its initial backup was not finished at this restore point" : "";
         plan.Report.Items.Add(
             new()
             {
@@ -186,7 +186,10 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         }
 
         if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
-            plan.Report.Notes.Add($"{name} gets no targets, or it would deliver beside {topic.Name}. Its messages wait for a binding.");
+            plan.Report.Notes.Add(
+                $"{name} is restored without bindings, because it would duplicate the deliveries of {topic.Name}. Its messages "
+                    + "wait until you add a binding."
+            );
         foreach (var setting in settings)
             (setting.ResourceName, setting.Value) = (name, setting.Name == QueueResources.IdKey ? $"{queueId}" : setting.Value);
         plan.Topics.Add(new(topic, name, RestorePointSelector.SourceOf(plan.Archive, plan.Point, topic), settings, item));
@@ -231,7 +234,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         else if (item.State != RestoreState.Failed)
             ReportConflict(item);
         if (Selection.Scope == RestoreScope.Queue && item.State == RestoreState.Pending)
-            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "open message")}.");
+            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "unacknowledged message")}.");
     }
 
     private long CountOpen(QueueRecord queue)

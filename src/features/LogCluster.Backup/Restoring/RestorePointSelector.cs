@@ -32,7 +32,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     {
         _names = await archive.ListPointsAsync();
         if (_names.Count == 0)
-            throw new InvalidDataException($"{archive.Repository} has no point of this backup yet");
+            throw new InvalidDataException($"{archive.Repository} has no restore point of this backup yet");
         var chosen = await FindInterruptedAsync(archive) ?? await ReadAsync(archive, request.AtMs);
         var excludedCount = chosen.Point.ExcludedCount;
         while (FindEarlierTime(chosen) is { } timeMs)
@@ -113,12 +113,12 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     private async Task<BackupArchive> FindArchiveAsync()
     {
         if (Address.Length == 0)
-            throw new InvalidDataException("this cluster has no backup; name one with --from");
+            throw new InvalidDataException("this cluster has no backup; specify a repository with --from");
         var repository = node.Repositories.At(Address);
         if (request.BackupId.Length > 0)
             return Uuid.TryParse(request.BackupId, out _)
                 ? new(repository, request.BackupId)
-                : throw new InvalidDataException($"{Excerpt.Of(request.BackupId)} is not the id of a backup");
+                : throw new InvalidDataException($"{Excerpt.Of(request.BackupId)} is not a backup id");
         var found = await repository.FindBackupsAsync();
         var others = found.FindAll(one => one.Archive.Id != node.BackupId);
         var listed = string.Join(", ", others.Select(one => $"{one.Archive.Id} (until {Show(one.Newest.TimeMs)})"));
@@ -165,7 +165,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
             var chosen = await ReadAsync(archive, name.TimeMs);
             if (chosen.Topics.Exists(topic => sources.Contains(SourceOf(archive, chosen.Point, topic))))
             {
-                notes.Add("This goes on with an unfinished restore. For another point, first end that: logctl restore cancel");
+                notes.Add("Resuming an unfinished restore. To use another restore point, first cancel it: logctl restore cancel");
                 return chosen;
             }
         }
@@ -184,7 +184,8 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
             .MinBy(topic => topic.TimeMs);
         if (behind is not null && chosen.IsWide)
             notes.Add(
-                $"The newer point of {Show(chosen.Point.TimeMs)} lacks a part of {behind.Name}. To use it for the others, add --except."
+                $"The newer restore point {Show(chosen.Point.TimeMs)} lacks part of {behind.Name}. To use it for the other topics, "
+                    + "add --except."
             );
         return behind?.TimeMs;
     }
@@ -193,10 +194,10 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     {
         var damage = new List<string>();
         var found = await archive.ReadFirstAsync(RestorePointName.AtOrBefore(_names.TakeWhile(name => name != before), atMs), damage);
-        Differences.AddRange(damage.Select(problem => $"A newer point is skipped: {problem}."));
+        Differences.AddRange(damage.Select(problem => $"A newer restore point is skipped: {problem}."));
         return new(
             request,
-            found ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest point is of {Show(_names[0].TimeMs)}"))
+            found ?? throw new InvalidDataException(damage.FirstOrDefault($"the oldest restore point is from {Show(_names[0].TimeMs)}"))
         );
     }
 }

@@ -106,7 +106,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             BackupContext.Check(result.ErrorCode, result.ErrorMessage);
         var image = await node.FetchImageAsync();
         if (image.RestoreSourceOf(topic.Name) != topic.Source)
-            throw new InvalidDataException($"a client has created the topic {topic.Name} meanwhile");
+            throw new InvalidDataException($"a client created the topic {topic.Name} during the restore");
         topic.Id = image.Topics[topic.Name].Id;
     }
 

@@ -56,7 +56,7 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 
         if (node.Config.SchemaRegistryListener is not { Length: > 0 })
             throw new InvalidDataException($"schemas are missing, and {RegistryCall.ListenerKey} is not set; {Remedy}");
-        plan.Report.Notes.Add("The registry gets the schemas that it lacks for these records, with the same ids.");
+        plan.Report.Notes.Add("Missing schemas for these records are restored with their original ids.");
         return new(node, schemas);
     }
 

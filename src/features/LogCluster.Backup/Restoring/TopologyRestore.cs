@@ -15,7 +15,7 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
         record.TopicId = node.Image.FindTopic(record.Topic)?.Id ?? throw new InvalidDataException($"the topic {record.Topic} is missing");
         (record.Phase, record.MetadataOffset) = ((sbyte)QueuePhase.Creating, node.Image.NextOffset);
         if ((await ChangeAsync(record)).FindQueue(record.Id) is null)
-            throw new InvalidDataException("a client has declared a queue of this name meanwhile");
+            throw new InvalidDataException("a client declared a queue with this name during the restore");
     }
 
     /// <summary>Restores exchanges, bindings and policies. A renamed queue is a copy, so it gets no bindings.</summary>
@@ -108,13 +108,13 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             return;
         }
 
-        plan.AddDifferences($"The policy {policy.Name} is left out, because it would change the existing {running}.");
+        plan.AddDifferences($"The policy {policy.Name} is skipped, because it would change the existing {running}.");
     }
 
     private async Task<TopologyCache> ChangeAsync(IMessage change)
     {
         var topology = await Definitions.OpenTopologyAsync(node);
-        var result = await topology.TryChangeAsync(change) ?? throw new IOException("the leader of the topology does not answer");
+        var result = await topology.TryChangeAsync(change) ?? throw new IOException("the AMQP topology leader does not respond");
         return result.Refusal == 0 ? topology : throw new InvalidDataException(result.Text);
     }
 }

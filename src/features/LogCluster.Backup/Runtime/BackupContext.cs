@@ -139,7 +139,7 @@ public sealed class BackupContext
     /// </summary>
     internal static void Check(ErrorCode error, string? message = null)
     {
-        var reason = message?.TrimEnd('.') ?? $"the cluster answers {error}";
+        var reason = message?.TrimEnd('.') ?? $"the cluster responded with {error}";
         if (error != ErrorCode.None)
             throw error.IsRetriable() ? new IOException(reason) : new InvalidDataException(reason);
     }

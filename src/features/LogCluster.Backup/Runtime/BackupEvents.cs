@@ -9,21 +9,17 @@ internal static partial class BackupEvents
     [LoggerMessage(
         EventId = EventIds.BackupPointWritten,
         Level = LogLevel.Debug,
-        Message = "Wrote a point with {Count} topics to {Bucket} in {Duration}"
+        Message = "Wrote a restore point with {Count} topics to {Bucket} in {Duration}"
     )]
     public static partial void LogBackupPointWritten(this ILogger logger, int count, BackupRepository bucket, Duration duration);
 
-    [LoggerMessage(
-        EventId = EventIds.BackupFailed,
-        Level = LogLevel.Warning,
-        Message = "The backup is held up, and will try again: {Reason}"
-    )]
+    [LoggerMessage(EventId = EventIds.BackupFailed, Level = LogLevel.Warning, Message = "The backup is delayed, and will retry: {Reason}")]
     public static partial void LogBackupFailed(this ILogger logger, string reason);
 
     [LoggerMessage(
         EventId = EventIds.BackupHoldEnded,
         Level = LogLevel.Warning,
-        Message = "A disk is short of space, so retention and compaction there no longer wait for the backup"
+        Message = "Disk space is low, so retention and compaction on that disk no longer wait for the backup"
     )]
     public static partial void LogBackupHoldEnded(this ILogger logger);
 

@@ -42,7 +42,7 @@ internal sealed class Definitions(List<IMessage> all)
     public static async Task<TopologyCache> OpenTopologyAsync(BackupContext node) =>
         (await node.RequireQueueService().OpenFrontendAsync())?.Topology is { HasLease: true } topology
             ? topology
-            : throw new IOException($"the leader of {SystemTopic.AmqpTopology.Name} does not answer");
+            : throw new IOException($"the leader of {SystemTopic.AmqpTopology.Name} does not respond");
 
     public List<ReadOnlyMemory<byte>> Encode() => all.ConvertAll(one => Topology.RecordOf(Uuid.Zero, one).Value!.Value);
 }

@@ -33,14 +33,14 @@ public sealed class RepositoryCache(Func<BucketAddress, IObjectStore> connect, T
     {
         try
         {
-            return BucketAddress.Parse(text, "the address of a backup") switch
+            return BucketAddress.Parse(text, "the backup address") switch
             {
                 { Directory: null } bucket => bucket,
                 { Directory: { } path } local when Path.IsPathRooted(path) => local with
                 {
                     Directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path)),
                 },
-                _ => throw new InvalidDataException("the directory of a backup needs an absolute path"),
+                _ => throw new InvalidDataException("the backup directory requires an absolute path"),
             };
         }
         catch (FormatException e)

@@ -138,13 +138,13 @@ internal sealed class CoordinatorSteps(BackupContext node)
             !await node.RequireRegistry()
                 .TryRestoreAsync(request.Records.ConvertAll(one => new StateRecord(one.Key, one.Value)), request.Offset)
         )
-            throw new IOException("the schemas cannot be written, or another registry still runs");
+            throw new IOException("the schemas cannot be written, or another registry is still running");
     }
 
     public async Task SkipProducerIdsAsync(long firstIdMin)
     {
         if (!await node.ProducerIds.TrySkipToAsync(firstIdMin))
-            throw new IOException($"broker {node.Self} gets no producer ids");
+            throw new IOException($"broker {node.Self} cannot allocate producer ids");
     }
 
     /// <summary>

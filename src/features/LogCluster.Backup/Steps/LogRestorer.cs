@@ -222,7 +222,7 @@ internal sealed class LogRestorer
     private void Append(Memory<byte> batches)
     {
         if (_partition.Producing.AppendRestored(batches, _epoch) is not ErrorCode.None and var error)
-            throw new IOException($"{_partition.TopicPartition} takes no records: {error}");
+            throw new IOException($"{_partition.TopicPartition} rejects writes: {error}");
     }
 
     public async Task WaitForReplicasAsync(long offset)
@@ -239,7 +239,7 @@ internal sealed class LogRestorer
             throw new IOException($"broker {_node.Self} does not lead {_partition.TopicPartition}");
     }
 
-    private IOException ReplicasMissing() => new($"the replicas of {_partition.TopicPartition} do not follow");
+    private IOException ReplicasMissing() => new($"the followers of {_partition.TopicPartition} are not catching up");
 
     private static RecordBatchHeader HeaderOf(Memory<byte> batches) =>
         RecordBatchHeader.TryRead(batches.Span, out var header) == BatchReadStatus.Complete && header.SizeBytes <= batches.Length

@@ -82,9 +82,9 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     private static void CheckUnchanged(Partition replica, SavedPartition saved, long fromOffset)
     {
         if (!LogMarks.HasEndOf(saved, replica.Log))
-            throw new IOException($"{replica.TopicPartition} was truncated during its copy");
+            throw new IOException($"{replica.TopicPartition} was truncated during its upload");
         if (LogMarks.IsCompactedSince(saved, replica, fromOffset))
-            throw new IOException($"{replica.TopicPartition} was compacted during its copy");
+            throw new IOException($"{replica.TopicPartition} was compacted during its upload");
     }
 
     /// <summary>Reads the next batches to copy; null if the log ends with a gap, which Kafka's compaction can leave.</summary>
@@ -111,7 +111,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
             if (read is { Error: ErrorCode.CorruptMessage, IsRemote: false })
                 throw Damaged(replica, saved.CopiedOffset);
             if (read.Error == ErrorCode.OffsetOutOfRange)
-                throw new IOException($"records of {replica.TopicPartition} were deleted during their copy");
+                throw new IOException($"records of {replica.TopicPartition} were deleted during their upload");
             if (
                 !read.IsPending
                 || node.Stopping.IsCancellationRequested

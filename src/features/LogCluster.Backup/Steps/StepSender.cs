@@ -122,7 +122,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         }
         catch (IOException e)
         {
-            throw new IOException($"broker {broker} does not answer", e);
+            throw new IOException($"broker {broker} does not respond", e);
         }
         finally
         {

@@ -174,7 +174,7 @@ internal sealed class Dispatcher
         catch (FormatException e)
         {
             if (!_outboxes.TryDeadLetter(message, _exchange.Id.Topic, e.Message))
-                throw new IOException($"the record at offset {message.Offset} needs exchange.deadletter.topic: {e.Message}", e);
+                throw new IOException($"the record at offset {message.Offset} requires exchange.deadletter.topic: {e.Message}", e);
             return null;
         }
     }

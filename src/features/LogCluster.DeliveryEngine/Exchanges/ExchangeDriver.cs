@@ -205,7 +205,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                 FailureDomain.Partition,
                 $"{partition.TopicPartition}",
                 new InvalidDataException(
-                    "Pending messages are lost: the start of the log was deleted while it was no exchange, as on a node of Kafka."
+                    "Pending messages are lost: the start of the log was deleted while the topic did not run as an exchange, as on Kafka."
                 )
             );
         return _exchange = new(partition, store, Instructions, services, Wake);
@@ -254,6 +254,10 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         return step();
     }
 
-    [LoggerMessage(EventId = EventIds.ExchangeStuck, Level = LogLevel.Warning, Message = "Messages of exchange {Partition} wait: {Reason}")]
+    [LoggerMessage(
+        EventId = EventIds.ExchangeStuck,
+        Level = LogLevel.Warning,
+        Message = "Messages of exchange {Partition} are blocked: {Reason}"
+    )]
     private static partial void LogExchangeStuck(ILogger logger, TopicPartition partition, string reason);
 }

@@ -22,7 +22,7 @@ public sealed class ExchangeMetrics
         _lateness = meter.CreateHistogram(
             "logcluster.exchange.lateness",
             "s",
-            "From the due time of the first message of a shipment until its target has it.",
+            "Delivery latency, from the due time of a batch's first message until its target has stored it.",
             tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.005, 0.02, 0.1, 1, 10, 60, 600] }
         );

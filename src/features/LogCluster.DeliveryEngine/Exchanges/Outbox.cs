@@ -213,7 +213,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     }
 
     public void OnError(OutgoingBatch batch, ErrorCode error) =>
-        WaitReason = WaitReason.Other($"answers {error} for partition {batch.Partition}");
+        WaitReason = WaitReason.Other($"responds with {error} for partition {batch.Partition}");
 
     public void Complete(IReadOnlyList<OutgoingBatch> refused)
     {

@@ -95,7 +95,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         State.SourcePosition += deleted;
         if (deleted > 0)
             State.SourceEpoch = LeaderEpoch.None.Value;
-        WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : WaitReason.Other($"source {_source} answers {fetched.Error}");
+        WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : WaitReason.Other($"source {_source} responds with {fetched.Error}");
         var aborted = new AbortedBatches(fetched.Aborted);
         foreach (var batch in new RecordBatchEnumerator(fetched.Bytes))
         {

@@ -153,7 +153,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public void OnError(OutgoingBatch batch, ErrorCode error)
     {
         if (!error.IsRetriable() && (batch.Records.Count == 1 || !error.RefusesRecords()))
-            Wait(WaitReason.Other($"refuses records with {error}").ForDeadLetterTopic(Topic));
+            Wait(WaitReason.Other($"rejects records with {error}").ForDeadLetterTopic(Topic));
     }
 
     /// <summary>Refused records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>

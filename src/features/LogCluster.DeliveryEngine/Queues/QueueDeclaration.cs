@@ -41,7 +41,7 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// </summary>
     public string? ObstacleToTiering =>
         PriorityMax > 0 ? "a queue with priorities must scan its whole backlog"
-        : Length is not null ? "a queue with a limit of its length must scan its whole backlog"
+        : Length is not null ? "a queue with a length limit must scan its whole backlog"
         : null;
 
     /// <summary>INVALID_CONFIG if a new value for a key of its group contradicts it, and so would have no effect.</summary>
@@ -52,10 +52,10 @@ public sealed record QueueDeclaration(IMessageFormat Format)
             var number = long.TryParse(value, CultureInfo.InvariantCulture, out var parsed) ? parsed : 0;
             var declared = key switch
             {
-                "share.record.ttl.ms" when TtlMs is { } ttlMs && number != ttlMs => "its time to live",
+                "share.record.ttl.ms" when TtlMs is { } ttlMs && number != ttlMs => "its TTL",
                 QueueSettings.DeliveryLimitKey when DeliveryLimit is { } limit && number != limit => "its delivery limit",
                 "share.retry.backoff.ms" or "share.retry.backoff.max.ms" when RetryDelay is not null => "its delayed retries",
-                "errors.deadletterqueue.topic.name" when RoutesDeadLetters && value?.Trim().Length > 0 => "where its dead letters go",
+                "errors.deadletterqueue.topic.name" when RoutesDeadLetters && value?.Trim().Length > 0 => "its dead-letter target",
                 _ => null,
             };
             if (declared is not null)

@@ -63,21 +63,21 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
     [LoggerMessage(
         EventId = EventIds.QueueTruncated,
         Level = LogLevel.Warning,
-        Message = "The log of {Partition} has lost its records from offset {Offset} on, so share group {Group} goes back there"
+        Message = "The log of {Partition} has lost its records from offset {Offset} on, so share group {Group} rewinds to that offset"
     )]
     private static partial void LogQueueTruncated(ILogger logger, TopicPartition partition, long offset, string group);
 
     [LoggerMessage(
         EventId = EventIds.QueueRecordsLost,
         Level = LogLevel.Warning,
-        Message = "Share group {Group} lost {Count} records before it was done with them. Cause: {Reason}"
+        Message = "Share group {Group} lost {Count} records before acknowledging them. Cause: {Reason}"
     )]
     private static partial void LogQueueRecordsLost(ILogger logger, string group, long count, LossReason reason);
 
     [LoggerMessage(
         EventId = EventIds.QueueStuck,
         Level = LogLevel.Warning,
-        Message = "Records of {Partition} wait in share group {Group}, because {Reason}"
+        Message = "Records of {Partition} are blocked in share group {Group}, because {Reason}"
     )]
     private static partial void LogQueueStuck(ILogger logger, string group, TopicPartition partition, string reason);
 

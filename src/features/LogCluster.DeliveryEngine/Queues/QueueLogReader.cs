@@ -364,7 +364,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         {
             // No replica can repair the bucket, and the records must not count as lost because it is away.
             if (cursor.Error != ErrorCode.None && offset >= partition.Log.LogStartOffset && offset < partition.Log.LocalStartOffset)
-                throw new IOException($"{partition.TopicPartition} cannot be read from the bucket yet.");
+                throw new IOException($"{partition.TopicPartition} cannot be read from tiered storage yet.");
             if (cursor.Error == ErrorCode.CorruptMessage)
                 partition.Faults.ReportDamage(offset);
             var mayRecover =

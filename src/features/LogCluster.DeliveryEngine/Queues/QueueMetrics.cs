@@ -19,12 +19,12 @@ public sealed class QueueMetrics
         _dead = meter.CreateCounter<long>(
             "logcluster.queue.dead",
             null,
-            "Records that a share group gave up, by reason, and whether they became dead letters or were dropped."
+            "Records that a share group stopped delivering, by reason, and by whether they were dead-lettered or discarded."
         );
         _lost = meter.CreateCounter<long>(
             "logcluster.queue.lost",
             null,
-            "Records that left the log before a share group was done with them, or whose dead letters lack their copy, by reason."
+            "Records that were deleted before a share group acknowledged them, or whose dead letters lack a copy, by reason."
         );
         meter.CreateObservableGauge(
             "logcluster.queue.records",
@@ -36,7 +36,7 @@ public sealed class QueueMetrics
             "logcluster.queue.oldest.age",
             () => ByGroup(queues).Select(group => new Measurement<double>(group.Max(one => one.OldestAgeMs) / 1000.0, group.Key)),
             "s",
-            "The age of the oldest record that a share group is not done with."
+            "The age of a share group's oldest unacknowledged record."
         );
     }
 

@@ -15,7 +15,7 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     /// <summary>The consumers of AMQP are no members, and without its state their queue would deliver everything again.</summary>
     private static readonly Fault OwnedByQueue = new(ErrorCode.NonEmptyGroup, "The group belongs to an AMQP queue: delete that queue.");
 
-    private static readonly Fault Consumed = new(ErrorCode.NonEmptyGroup, "The AMQP queue has consumers: stop them, or hold the group.");
+    private static readonly Fault Consumed = new(ErrorCode.NonEmptyGroup, "The AMQP queue has consumers: stop them, or pause the group.");
 
     public ShareGroupService Groups => Services.Groups;
 

@@ -44,7 +44,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         if (error == ErrorCode.InvalidRequest && MustHaveState())
             queue.Group.OnStuck(
                 queue.Source.TopicPartition,
-                "it has no state there; if that lasts, stop its members and reset its offsets"
+                "it has no state there; if this persists, stop its members and reset its offsets"
             );
         var divergence =
             error == ErrorCode.None && services.Failpoints.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;

@@ -103,7 +103,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
                 fault = $"only the cluster may set the header {QueueHeaders.Relay}";
             hasCron |= message.Cron is not null;
             if (fault is not null)
-                return new(index, $"Exchange {exchange} refuses record {index}: {fault}.");
+                return new(index, $"Exchange {exchange} rejects record {index}: {fault}.");
         }
 
         if (!hasCron || writer.Author is null)
@@ -112,7 +112,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         return signed is null
             ? new RecordError(
                 0,
-                $"Exchange {exchange} refuses {QueueHeaders.Cron} in a batch of more than {CronAuthors.BatchBytesMax} bytes."
+                $"Exchange {exchange} rejects {QueueHeaders.Cron} in a batch of more than {CronAuthors.BatchBytesMax} bytes."
             )
             : null;
     }
@@ -130,9 +130,9 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
             var needsId = !message.IsRelayed() && (action != ExchangeAction.Send || settings.DeduplicationWindowMs > 0);
             return action switch
             {
-                _ when needsId && message.Id is null => $"it needs the header {settings.IdHeader}",
+                _ when needsId && message.Id is null => $"it requires the header {settings.IdHeader}",
                 _ when needsId && message.Key is null && partitionCount > 1 =>
-                    $"it needs a key, so that records with the same {settings.IdHeader} meet in one partition",
+                    $"it requires a key, so that records with the same {settings.IdHeader} go to the same partition",
                 ExchangeAction.Prepare when settings.CheckTopic is null =>
                     $"header {QueueHeaders.Action} is prepare, but exchange.check.topic is not set",
                 _ when settings.Type == ExchangeType.Topic && Router.KeyOf(message).Length > TextLengthMax =>

@@ -61,7 +61,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
                 message is StoreRoot && blob.IsEmpty ? ControlRecordType.StoreRoot : ControlRecordType.StoreFragment
             );
             batch.Append(time.WallClockMs(), key.ToArray(), new NullableBytes(value.Span));
-            address = partition.Producing.AppendAsCoordinator(batch.Build(), epoch) ?? throw new IOException("its log takes no appends");
+            address = partition.Producing.AppendAsCoordinator(batch.Build(), epoch) ?? throw new IOException("its log rejects appends");
             AppendedCount++;
         }
 

@@ -23,7 +23,7 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
     /// <summary>Only topics that exist have values, but any name of a group has. This is enough for over a thousand groups.</summary>
     private const int OtherValuesMax = 50_000;
 
-    private static readonly Fault TooMany = new(ErrorCode.InvalidRequest, "The request names too many groups or brokers. Split it.");
+    private static readonly Fault TooMany = new(ErrorCode.InvalidRequest, "The request lists too many groups or brokers. Split it.");
 
     private static readonly Fault UnknownType = new(
         ErrorCode.InvalidRequest,

@@ -14,7 +14,7 @@ internal static class BrokerRoutes
     private static readonly Fault Lost = new(ErrorCode.RequestTimedOut, "The gateway cannot reach this broker.");
     private static readonly Fault NoSingleBroker = new(
         ErrorCode.InvalidRequest,
-        "This id stands for the whole cluster. Change the default of all brokers, or a single one with logctl."
+        "This id represents the whole cluster. Change the cluster-wide default, or use logctl to change a single broker."
     );
 
     public static IEnumerable<Route> All =>

@@ -218,7 +218,7 @@ internal sealed partial class UpstreamConnection : IDisposable
                 return;
             using var place = _node.Listeners.TryLendPlace();
             if (place is null)
-                LogGatewayRefused(_node.Log, _broker!.Id, "the clients of this node have used up their share of the open files");
+                LogGatewayRefused(_node.Log, _broker!.Id, "client connections have exhausted their share of this node's open file limit");
             else
                 await StayConnectedAsync(address, client);
         }
@@ -278,7 +278,7 @@ internal sealed partial class UpstreamConnection : IDisposable
         refusal switch
         {
             ErrorCode.None => "it runs Kafka or an older LogCluster",
-            ErrorCode.ClusterAuthorizationFailed => "this node lacks CLUSTER_ACTION, or the two have different listeners between brokers",
+            ErrorCode.ClusterAuthorizationFailed => "this node lacks CLUSTER_ACTION, or the two have different inter-broker listeners",
             ErrorCode.RebootstrapRequired => "another node responds at its address",
             _ => $"it responds with {refusal}",
         };

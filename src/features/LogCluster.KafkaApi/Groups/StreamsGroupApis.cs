@@ -54,7 +54,7 @@ public sealed class StreamsGroupHeartbeatHandler(TopicService topicService, Grou
         {
             null => null,
             { ErrorCode: ErrorCode.TopicAuthorizationFailed } denied =>
-                $"{context.Caller.Principal} needs the permission CREATE on topic {denied.Name}.",
+                $"{context.Caller.Principal} requires the permission CREATE on topic {denied.Name}.",
             var failed when ControllerFaults.Includes(failed.ErrorCode) => "no controller is available to create them.",
             var failed => $"{failed.Name} cannot be created: {failed.ErrorMessage}",
         };

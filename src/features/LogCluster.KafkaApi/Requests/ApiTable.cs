@@ -106,8 +106,8 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
     }
 
     private static string Advice(string? clientId) =>
-        $"Client {Excerpt.Of(clientId ?? "")} must use the versions that ApiVersions lists for this listener; "
-        + "an old client needs an upgrade.";
+        $"Client {Excerpt.Of(clientId ?? "")} must use the versions that ApiVersions lists for this listener; an old client "
+        + "requires an upgrade.";
 
     private static RequestRun RejectVersion(RequestContext context)
     {

@@ -9,7 +9,7 @@ public sealed class RequestMetrics(Meter meter, TimeProvider time)
     private readonly Histogram<double> _duration = meter.CreateHistogram<double>(
         "logcluster.request.duration",
         "s",
-        "From the arrival of a request until its response is ready, waits included."
+        "Request latency, from arrival until the response is ready, including waits."
     );
 
     private readonly Counter<long> _received = meter.CreateCounter<long>(
@@ -25,7 +25,7 @@ public sealed class RequestMetrics(Meter meter, TimeProvider time)
     private readonly UpDownCounter<long> _inProgress = meter.CreateUpDownCounter<long>(
         "logcluster.requests.under_way",
         null,
-        "Requests whose response is not ready."
+        "Requests in flight."
     );
 
     public async ValueTask<WireWriter?> MeasureAsync(string api, int requestBytes, ValueTask<WireWriter?> response)

@@ -105,8 +105,9 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
     [LoggerMessage(
         EventId = EventIds.ClientStranded,
         Level = LogLevel.Warning,
-        Message = "A client at {Host} keeps asking for metadata, which sends it to {Endpoint}, and has not come back. If it cannot reach "
-            + "that address, change {Listener} in advertised.listeners, or offer one address with logcluster.gateway.listeners"
+        Message = "A client at {Host} keeps requesting metadata, but sends no other requests to the advertised address {Endpoint}. If "
+            + "that address is unreachable, change {Listener} in advertised.listeners. Behind a load balancer, the listener must also "
+            + "be in logcluster.gateway.listeners"
     )]
     private partial void LogClientStranded(string host, PeerAddress endpoint, string listener);
 }

@@ -94,7 +94,7 @@ public sealed class DescribeAclsHandler(MetadataCache metadata, Authorizer autho
             return new(Reject(new(ErrorCode.SecurityDisabled, "No Authorizer is configured on the broker")));
         var filter = request.ToFilter();
         if (filter.HasUnknown)
-            return new(Reject(new(ErrorCode.InvalidRequest, "The filter has an unknown part.")));
+            return new(Reject(new(ErrorCode.InvalidRequest, "The filter has an unknown field value.")));
         var resources = metadata
             .Current.Acls.ById.Values.Where(filter.Matches)
             .GroupBy(acl => (acl.Type, acl.Name, acl.Pattern))

@@ -95,7 +95,7 @@ public sealed class DescribeClientQuotasHandler(MetadataCache metadata)
         }
 
         return types.Count > 1 && types.Contains(QuotaEntity.IpType)
-            ? new(ErrorCode.InvalidRequest, "A filter for an address cannot name a user or a client id.")
+            ? new(ErrorCode.InvalidRequest, "An IP filter cannot specify a user or a client id.")
             : null;
     }
 

@@ -14,7 +14,7 @@ public static class SaslApis
     [
         new NoLoginDue<SaslHandshakeRequest, SaslHandshakeResponse>(() => new() { ErrorCode = ErrorCode.IllegalSaslState }),
         new NoLoginDue<SaslAuthenticateRequest, SaslAuthenticateResponse>(() =>
-            new() { ErrorCode = ErrorCode.IllegalSaslState, ErrorMessage = "This connection needs no further login." }
+            new() { ErrorCode = ErrorCode.IllegalSaslState, ErrorMessage = "This connection requires no further authentication." }
         ),
     ];
 

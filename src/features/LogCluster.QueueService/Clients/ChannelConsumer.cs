@@ -65,7 +65,7 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
         }
 
         if (request.Exclusive && partitionCount > 1)
-            throw AmqpException.Precondition($"{queue} has several partitions, so no consumer can have it alone");
+            throw AmqpException.Precondition($"{queue} has several partitions, so it cannot have an exclusive consumer");
     }
 
     /// <summary>Returns why a consumer argument is invalid, or null.</summary>

@@ -85,7 +85,7 @@ internal sealed class ChannelPublisher
         _underWay.LastOrDefault(sent => sent.Queues.Exists(target => target.Id == queue.Id)).Publication;
 
     /// <summary>Completes when the queues have all earlier messages, so that a later method of the channel finds them.</summary>
-    public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to take a message");
+    public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to accept a message");
 
     /// <summary>
     /// Publishes the transaction's messages and waits for their queues. As in RabbitMQ, a commit that fails or is interrupted may have

@@ -124,7 +124,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
 
             await _publisher.DrainAsync();
         });
-        return _isRefused && !_isReturned ? throw AmqpException.Precondition("a queue has refused the message") : !_isReturned;
+        return _isRefused && !_isReturned ? throw AmqpException.Precondition("a queue rejected the message") : !_isReturned;
     }
 
     /// <summary>Gets the first message of a queue and leaves it unacknowledged. Returns null if the queue is empty.</summary>
@@ -183,7 +183,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     {
         if (failure is not AmqpException)
             _session.Node.Report(failure);
-        _failure ??= failure as AmqpException ?? new AmqpException(ReplyCode.InternalError, "the node has failed; its log says why");
+        _failure ??= failure as AmqpException ?? new AmqpException(ReplyCode.InternalError, "the node has failed; see its log for details");
     }
 
     private static InnerConnection Connect(QueueFrontend frontend, Caller caller, string virtualHost, bool hasEveryPermission)

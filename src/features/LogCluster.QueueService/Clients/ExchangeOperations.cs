@@ -280,7 +280,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
         {
             null when type == DelayedExchanges.Type =>
                 $"Invalid argument, '{DelayedExchanges.TypeArgument}' must be an existing exchange type",
-            null => $"invalid exchange type '{type}'; there are {string.Join(", ", Types)}",
+            null => $"invalid exchange type '{type}'; valid types are {string.Join(", ", Types)}",
             HashIndex => HashIndex.FaultOf(arguments),
             _ => null,
         };

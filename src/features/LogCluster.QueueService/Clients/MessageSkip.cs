@@ -54,8 +54,8 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         {
             ([_, ..] targets, null, _) => targets,
             var (_, denial, _) => throw AmqpException.Precondition(
-                $"the dead-letter exchange of {queue} would not deliver the message ({denial ?? "it is missing, or no binding matches"}); "
-                    + "name another queue, or discard the message"
+                $"the dead-letter exchange of {queue} would not deliver the message ("
+                    + $"{denial ?? "it is missing, or no binding matches"}); specify another queue, or discard the message"
             ),
         };
 
@@ -76,7 +76,7 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
             (await session.ChangeAsync(new QueueRecord { Id = target.Id, ParkedFrom = [queue.Name] })).ThrowIfRefused();
         session.Node.Quotas.ChargeProduced(session.Client, letter.Bytes.Length);
         var publication = session.QueueFrontend.Writers.Forward(letter, [target], session.Strand.Wake);
-        await session.Waits.UntilAsync(() => publication.IsDone, "a queue to take a message");
+        await session.Waits.UntilAsync(() => publication.IsDone, "a queue to accept a message");
         if (publication.IsRefused || session.Topology.FindQueue(target.Id) is null)
             throw AmqpException.Precondition($"{target} rejected the message, so it was not skipped");
     }

@@ -314,7 +314,7 @@ internal sealed class QueueOperations(ClientSession session)
             image.IsExchange(name) ? "is an exchange"
             : QueueResources.QueueIdOf(ConfigResource.Topic(name), image) is not null ? "belongs to another queue, which trims it"
             : topic.Partitions.Count > 1 && new QueueArguments(queue.Arguments).HasSingleActiveConsumer
-                ? "has several partitions, so no consumer can be the only active one"
+                ? "has several partitions, so it cannot have a single active consumer"
             : null;
         return fault is null ? topic : throw AmqpException.Precondition($"invalid arg 'x-topic' for {queue}: the topic {fault}");
     }

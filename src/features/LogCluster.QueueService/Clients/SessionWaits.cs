@@ -91,7 +91,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     private bool IsOver(long endMs, bool needsClient) =>
         node.IsStopped || node.MonotonicMs >= (needsClient ? Math.Min(endMs, _abandonedEndMs) : endMs);
 
-    private static AmqpException Failure(string awaited) => new(ReplyCode.InternalError, $"the node has waited too long for {awaited}");
+    private static AmqpException Failure(string awaited) => new(ReplyCode.InternalError, $"the node timed out waiting for {awaited}");
 
     private sealed record Waiter(
         Func<bool> Condition,

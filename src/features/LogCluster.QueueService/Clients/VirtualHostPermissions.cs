@@ -56,8 +56,17 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         if (!AllowsByName(host) && !(MayHaveOlderNames(host) && AllowsOlderName(host)))
         {
             var names = Resource.Topic($"{ResourceNames.PrefixOf(host)}*");
-            Node.Authorizer.Audit.Denied(caller, Request, AclOperation.Describe, names, new(false, "it has no right in that virtual host"));
-            throw new AmqpException(code, $"access to vhost '{host}' refused for user '{caller.Principal.Name}', who has no right in it");
+            Node.Authorizer.Audit.Denied(
+                caller,
+                Request,
+                AclOperation.Describe,
+                names,
+                new(false, "it has no permission in that virtual host")
+            );
+            throw new AmqpException(
+                code,
+                $"access to vhost '{host}' refused for user '{caller.Principal.Name}', who has no permission in it"
+            );
         }
 
         _allowed = (host, acls);
@@ -72,7 +81,7 @@ internal sealed class VirtualHostPermissions(QueueFrontend frontend, Caller call
         while (!frontend.Topology.HasLease && !AllowsByName(host) && MayHaveOlderNames(host))
         {
             if (Node.IsStopped || closing.IsCancellationRequested)
-                throw new IOException("The node has waited too long for the topology.");
+                throw new IOException("The node timed out waiting for the AMQP topology.");
             await Node.PauseAsync(RetryPauseMs);
         }
 

@@ -39,7 +39,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>The extra backoff for an unread batch, because each attempt reads it from the log again.</summary>
     private const int RereadPauseMs = 900;
 
-    private const string MemoryIsShort = "gets nothing while memory is short";
+    private const string MemoryIsShort = "receives nothing while memory is low";
 
     private static readonly OutgoingRecord Unread = new(Key: null, Value: null, Headers: []);
 
@@ -88,7 +88,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     public WaitReason? WaitReason { get; private set; }
 
     private string? Fault =>
-        _refusal != ErrorCode.None ? $"refuses records with {_refusal}"
+        _refusal != ErrorCode.None ? $"rejects records with {_refusal}"
         : Node.MonotonicMs - _progressMs >= ReportAfterMs ? WaitReason?.Text ?? "does not respond, or has too few replicas in sync"
         : null;
 

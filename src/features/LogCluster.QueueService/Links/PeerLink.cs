@@ -192,7 +192,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         if (epoch == Volatile.Read(ref _logClusterEpoch) || epoch == _kafkaEpoch)
             return epoch == _logClusterEpoch;
         using var response = await router.SendAsync(peer, NodeSoftware.NewRequest(), NodeSoftware.RequestVersion);
-        var program = NodeSoftware.Of(response.Body) ?? throw new IOException($"Broker {peer} does not say which program it runs.");
+        var program = NodeSoftware.Of(response.Body) ?? throw new IOException($"Broker {peer} does not report which software it runs.");
         if (!program.IsKafka)
         {
             _statesVersion = response.Body.LogClusterVersion.Length > 0;

@@ -72,7 +72,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         if (work.IsExceeded)
             return (targets, $"they are too costly to route with the bindings of {entries[0]}");
         if (closed is not null && targets is [])
-            return (targets, $"the maker of their way to {closed} may no longer use it");
+            return (targets, $"the user who created their route to {closed} no longer has the required permission");
         targets.AddRange(entries.OfType<AmqpQueue>());
         var circle = options.OwnDeadLetterQueue is null ? DeadLetters.QueuesOfCircle(message) : [];
         targets.RemoveAll(target => circle.Contains(target.Name));

@@ -172,7 +172,7 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
             null when Queue.IsLost(Node.Image) => (batch.Count, ""),
             null => (0, "its node did not respond"),
             { Messages: < 0 } => null,
-            var counts => ((int)counts.Messages, "it is temporary, and has used up its parts of the memory and the disk"),
+            var counts => ((int)counts.Messages, "it is temporary, and has exhausted its memory and disk limits"),
         };
     }
 }

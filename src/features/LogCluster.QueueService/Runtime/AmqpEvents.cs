@@ -21,42 +21,42 @@ public static partial class AmqpEvents
     [LoggerMessage(
         EventId = EventIds.AmqpTopologyLoaded,
         Level = LogLevel.Information,
-        Message = "Loaded {Count} exchanges, queues and bindings of AMQP in {Duration}"
+        Message = "Loaded {Count} AMQP exchanges, queues and bindings in {Duration}"
     )]
     public static partial void LogAmqpTopologyLoaded(this ILogger logger, int count, Duration duration);
 
     [LoggerMessage(
         EventId = EventIds.AmqpTopologyMoved,
         Level = LogLevel.Information,
-        Message = "Another node now keeps the exchanges, queues and bindings of AMQP"
+        Message = "Another node now leads the AMQP topology (exchanges, queues and bindings)"
     )]
     public static partial void LogAmqpTopologyMoved(this ILogger logger);
 
     [LoggerMessage(
         EventId = EventIds.AmqpTopicMissing,
         Level = LogLevel.Warning,
-        Message = "AMQP clients have to wait, because __amqp_topology cannot be created yet: {Reason}"
+        Message = "AMQP is unavailable, because __amqp_topology cannot be created yet: {Reason}"
     )]
     public static partial void LogAmqpTopicMissing(this ILogger logger, string reason);
 
     [LoggerMessage(
         EventId = EventIds.AmqpMessagesRefused,
         Level = LogLevel.Warning,
-        Message = "The AMQP queue {Resource} refused {Count} messages: {Reason}"
+        Message = "The AMQP queue {Resource} rejected {Count} messages: {Reason}"
     )]
     public static partial void LogAmqpMessagesRefused(this ILogger logger, string resource, int count, string reason);
 
     [LoggerMessage(
         EventId = EventIds.QueueCleaningFailed,
         Level = LogLevel.Error,
-        Message = "The finished messages of {Partition} cannot be removed now: {Reason}"
+        Message = "The acknowledged messages of {Partition} cannot be removed now: {Reason}"
     )]
     public static partial void LogQueueCleaningFailed(this ILogger logger, TopicPartition partition, string reason);
 
     [LoggerMessage(
         EventId = EventIds.AmqpForwardingWaits,
         Level = LogLevel.Warning,
-        Message = "Dead letters or delayed messages wait in {Resource}: {Reason}"
+        Message = "Dead letters or delayed messages are blocked in {Resource}: {Reason}"
     )]
     public static partial void LogAmqpForwardingWaits(this ILogger logger, string resource, string reason);
 
@@ -79,7 +79,7 @@ public static partial class AmqpEvents
     [LoggerMessage(
         EventId = EventIds.RabbitInstallationIncomplete,
         Level = LogLevel.Warning,
-        Message = "The start leaves a part of RabbitMQ's settings undone: {Reason}"
+        Message = "Some RabbitMQ settings were not applied at startup: {Reason}"
     )]
     public static partial void LogRabbitInstallationIncomplete(this ILogger logger, string reason);
 }

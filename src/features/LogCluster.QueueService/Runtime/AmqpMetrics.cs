@@ -6,13 +6,13 @@ namespace LogCluster.QueueService.Runtime;
 public sealed class AmqpMetrics(Meter meter)
 {
     public UpDownCounter<long> Connections { get; } =
-        meter.CreateUpDownCounter<long>("logcluster.amqp.connections", null, "Open connections of AMQP clients.");
+        meter.CreateUpDownCounter<long>("logcluster.amqp.connections", null, "Open AMQP client connections.");
 
     public UpDownCounter<long> Blocked { get; } =
         meter.CreateUpDownCounter<long>(
             "logcluster.amqp.blocked.connections",
             null,
-            "AMQP connections whose publishes wait for memory, a disk or replicas."
+            "AMQP connections that are blocked by backpressure from memory, disks or replication."
         );
 
     public UpDownCounter<long> Links { get; } =
@@ -29,7 +29,7 @@ public sealed class AmqpMetrics(Meter meter)
         meter.CreateCounter<long>("logcluster.amqp.published", null, "Messages that AMQP clients published.");
 
     public Counter<long> Unroutable { get; } =
-        meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that no binding led to a queue.");
+        meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that were unroutable.");
 
     public Counter<long> Forwarded { get; } =
         meter.CreateCounter<long>("logcluster.amqp.forwarded", null, "Dead letters and delayed messages that were routed to a queue.");
@@ -38,17 +38,17 @@ public sealed class AmqpMetrics(Meter meter)
         meter.CreateCounter<long>(
             "logcluster.amqp.dropped",
             null,
-            "Rejected, expired, surplus and delayed messages that had no queue to go to."
+            "Rejected, expired, overflowed and delayed messages that were discarded because they had no target queue."
         );
 
     public Counter<long> DroppedReplies { get; } =
         meter.CreateCounter<long>("logcluster.amqp.dropped.replies", null, "Direct replies whose client was gone, or did not read them.");
 
     public Counter<long> Refused { get; } =
-        FromZero(meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue did not take."));
+        FromZero(meter.CreateCounter<long>("logcluster.amqp.refused", null, "Published messages that a queue rejected."));
 
     public Counter<long> Delivered { get; } =
-        meter.CreateCounter<long>("logcluster.amqp.delivered", null, "Messages that went to AMQP clients.");
+        meter.CreateCounter<long>("logcluster.amqp.delivered", null, "Messages delivered to AMQP clients.");
 
     /// <summary>Initializes a counter to zero, because an alert sees no increase when a series starts at 1.</summary>
     private static Counter<long> FromZero(Counter<long> counter)

@@ -62,7 +62,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         Span<byte> header = stackalloc byte[HeaderBytes];
         var (part, position, sizeBytes) = Find(offset);
         if (part.File.Read(position, header) < HeaderBytes)
-            throw new IOException($"{part.Path} has lost its end.");
+            throw new IOException($"{part.Path} is truncated.");
         return new(BinaryPrimitives.ReadInt64BigEndian(header))
         {
             TtlMs = BinaryPrimitives.ReadInt64BigEndian(header[8..]),

@@ -40,7 +40,7 @@ internal sealed class AmqpPolicy(PolicyRecord record)
         if (record.ApplyTo is not ("all" or "exchanges" or "queues" or "classic_queues" or "quorum_queues" or "streams"))
             throw AmqpException.Precondition("apply-to must be all, exchanges, queues, classic_queues, quorum_queues or streams");
         if (record.Definition.IsEmpty)
-            throw AmqpException.Precondition("a policy needs a definition");
+            throw AmqpException.Precondition("a policy requires a definition");
         foreach (var field in new FieldTable(record.Definition).Fields)
         {
             if (

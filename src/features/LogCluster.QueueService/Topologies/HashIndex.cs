@@ -36,7 +36,7 @@ internal sealed class HashIndex : IBindingIndex
         arguments.Find(PropertyArgument) switch
         {
             null => null,
-            _ when arguments.Find(HeaderArgument) is not null => $"{HeaderArgument} and {PropertyArgument} exclude each other",
+            _ when arguments.Find(HeaderArgument) is not null => $"{HeaderArgument} and {PropertyArgument} are mutually exclusive",
             { Text: "correlation_id" or "message_id" or "timestamp" } => null,
             _ => $"{PropertyArgument} must be correlation_id, message_id or timestamp",
         };

@@ -67,7 +67,7 @@ internal readonly record struct QueueArguments(FieldTable Table)
         {
             var fault = field.Name switch
             {
-                TypeKey when field.Text == "stream" => "streams are not supported; read the topic of a queue with a client of Kafka",
+                TypeKey when field.Text == "stream" => "streams are not supported; read the topic of a queue with a Kafka client",
                 TypeKey when field.Text is not ("classic" or "quorum") => "it must be classic or quorum",
                 PriorityKey when field.Integer is not (>= 0 and <= byte.MaxValue) => "it must be a number up to 255",
                 PriorityKey when IsQuorum && behavior.FollowsRabbit43 => null,
@@ -76,7 +76,7 @@ internal readonly record struct QueueArguments(FieldTable Table)
                 $"x-{QueueOptions.RetryTypeKey}" when IsQuorum && !behavior.FollowsRabbit43 && field.Text != "disabled" =>
                     QueueBehavior.Rabbit43Need,
                 "x-max-length" or "x-max-length-bytes" when Topic is not null =>
-                    "a queue over an existing topic has no limit of its length",
+                    "a queue over an existing topic cannot have a length limit",
                 "x-dead-letter-routing-key" when Table.Find("x-dead-letter-exchange") is null => "it needs x-dead-letter-exchange",
                 SingleActiveKey when field.Flag is null => "it must be a boolean",
                 TopicKey when field.Text is null or "" => "it must be the name of a topic",

@@ -14,7 +14,7 @@ namespace LogCluster.QueueService.Topologies;
 /// </param>
 internal readonly record struct QueueBehavior(bool HasPriority255, bool FollowsRabbit43)
 {
-    public const string Rabbit43Need = "it needs amqp.quorum.queue.behavior=4.3, in a cluster whose upgrade is finalized";
+    public const string Rabbit43Need = "it requires amqp.quorum.queue.behavior=4.3, in a cluster whose upgrade is finalized";
 
     public static QueueBehavior Of(QueueRecord queue) => new(queue.HasPriority255, queue.FollowsRabbit43);
 

@@ -155,7 +155,7 @@ internal sealed class QueueOptions
             or RetryMinKey
             or RetryMaxKey when value.Integer is not (>= 0 and <= QueueArguments.DurationMsMax) =>
                 "it must be a number of milliseconds, up to ten years",
-            LengthKey or BytesKey when value.Integer is not >= 0 => "it must be a number that is not negative",
+            LengthKey or BytesKey when value.Integer is not >= 0 => "it must be a non-negative number",
             RetryTypeKey when value.Text is not ("disabled" or "all" or "failed" or "returned") =>
                 "it must be disabled, all, failed or returned",
             DeliveryLimitKey when value.Integer is null => "it must be a number",

@@ -115,7 +115,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
                 var fault = await groups.DeleteOffsetsAsync(change.GroupId, topicIds: null);
                 var deleted = fault?.Code
                     ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [change.GroupId] })).Results[0].ErrorCode;
-                return Outcome(deleted, "the group of the queue stays");
+                return Outcome(deleted, "the group of the queue cannot be deleted");
         }
     }
 

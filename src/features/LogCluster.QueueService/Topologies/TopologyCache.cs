@@ -60,7 +60,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     /// <summary>An outage message if no leader has responded for longer than a failover takes; otherwise null.</summary>
     public string? Outage =>
         !HasLease && Volatile.Read(ref _lastHeardMs) < node.MonotonicMs - node.Config.BrokerSessionTimeoutMs - FailOverMs
-            ? "This node runs, but reaches no leader of __amqp_topology, so it serves no queue. Most nodes may be down."
+            ? "This node cannot reach the leader of __amqp_topology, so it serves no queue. A majority of the nodes may be down."
             : null;
 
     /// <summary>The offset below which the cache has applied all records.</summary>

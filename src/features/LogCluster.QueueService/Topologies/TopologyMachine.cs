@@ -111,7 +111,7 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
     public ChangeResult? Declare(BindingRecord binding)
     {
         if (State.Find(binding.Source) is null || State.Find(binding.Target) is null or AmqpQueue { Phase: not QueuePhase.Ready })
-            return Refusal(ReplyCode.NotFound, "an end of the binding has just been deleted");
+            return Refusal(ReplyCode.NotFound, "the source or destination of the binding has just been deleted");
         var known = State.FindBinding(binding)?.Record;
         if (known is not null && known.Id != binding.Id)
             return null;

@@ -72,7 +72,7 @@ internal sealed class CallContext
     public static string Unqualified(string subject) =>
         (subject is [':', '.' or '*', ':', .. var rest] ? rest : subject) is not [':', '.' or '*', ..] and var plain
             ? plain
-            : throw Unsupported("other contexts than the default");
+            : throw Unsupported("non-default contexts");
 
     public string? Query(string name) => QueryAll(name).LastOrDefault();
 
@@ -116,7 +116,10 @@ internal sealed class CallContext
     public void Require(AclOperation operation, Resource resource)
     {
         if (_access.Check(operation, resource) is not null)
-            throw new RejectedCallException(RegistryError.Forbidden, $"This needs the right to {AclWords.Of(operation)} {resource}.");
+            throw new RejectedCallException(
+                RegistryError.Forbidden,
+                $"This request requires permission to {AclWords.Of(operation)} {resource}."
+            );
     }
 
     public void RequireWritable(string subject)
@@ -138,7 +141,7 @@ internal sealed class CallContext
         if (!int.TryParse(version, CultureInfo.InvariantCulture, out var number) || number < 1)
             throw new RejectedCallException(
                 RegistryError.InvalidVersion,
-                $"The version '{Excerpt.Of(version)}' is neither a number from 1 on nor \"latest\"."
+                $"The version '{Excerpt.Of(version)}' is neither a positive number nor \"latest\"."
             );
         return VersionsOf(subject, withDeleted).Find(one => one.Version == number)
             ?? throw new RejectedCallException(RegistryError.VersionNotFound, $"Version {number} not found.");
@@ -152,12 +155,12 @@ internal sealed class CallContext
         if (State.SizeBytes + StateBuilder.MemoryOf(record.Value!.Value.Length) > Parsed.StateBytesMax)
             throw new RejectedCallException(
                 RegistryError.NotPermitted,
-                "The memory for schemas is used up. Delete some permanently, or give the nodes more memory."
+                "The schema memory limit is reached. Permanently delete some schemas, or give the nodes more memory."
             );
         if (HasUsedItsShare())
             throw new RejectedCallException(
                 RegistryError.NotPermitted,
-                "This user's subjects take more memory than is left for others. Delete some permanently."
+                "This user's subjects use more memory than is left for other users. Permanently delete some subjects."
             );
         Write(change, [record]);
     }
@@ -222,7 +225,7 @@ internal sealed class CallContext
         }
         catch (Exception e) when (e is JsonException or InvalidOperationException)
         {
-            throw new RejectedCallException(RegistryError.BadRequest, $"The body must be an object in JSON. {e.Message}");
+            throw new RejectedCallException(RegistryError.BadRequest, $"The body must be a JSON object. {e.Message}");
         }
     }
 }

@@ -28,7 +28,7 @@ internal sealed class Registration
     {
         (_call, _subject) = (call, subject);
         if (StateBuilder.HasRules(call.Body))
-            throw CallContext.Unsupported("rules and the encryption of fields");
+            throw CallContext.Unsupported("rules and field-level encryption");
         var source = SchemaSource.From(call.Body);
         _given = source with { References = [.. source.References.Select(Pinned)] };
     }
@@ -81,7 +81,7 @@ internal sealed class Registration
         if ((State.ModeOf(_subject) == "IMPORT") != (id is not null))
             throw NotPermitted(
                 id is null
-                    ? $"Subject {_subject} is in import mode, so a schema needs its id."
+                    ? $"Subject {_subject} is in import mode, so a schema requires its id."
                     : $"Subject {_subject} is not in import mode."
             );
         var next = all is [.., var last] ? last.Version + 1 : 1;
@@ -94,7 +94,7 @@ internal sealed class Registration
         Invariant.Check(id is not null || State.Find(_subject, next) is null);
         var record = RegistryRecords.Register(_subject, number ?? next, schema);
         if (record.SizeBytesMax > RecordBytesMax)
-            throw new RejectedCallException(RegistryError.SchemaTooLarge, $"The schema takes more than {RecordBytesMax} bytes.");
+            throw new RejectedCallException(RegistryError.SchemaTooLarge, $"The schema exceeds {RecordBytesMax} bytes.");
         _call.Add($"registered schema {schema.Id} as version {number ?? next} of subject/{_subject}", record);
         return new(_subject, number ?? next, schema, IsDeleted: false, IsForeign: false, Keys: [], ValueBytes: 0, UnknownFields: "");
     }
@@ -202,7 +202,7 @@ internal sealed class Registration
             throw new SchemaException($"It refers to {missing}, which does not exist.");
         var (digest, overwrite) = (
             StoredSchema.DigestOf(_given),
-            $"Overwrite new schema with id {id} is not permitted: that id has meant another schema."
+            $"Overwrite new schema with id {id} is not permitted: that id was assigned to another schema."
         );
         if (State.UsersOf(new(id)).FirstOrDefault() is { } user)
             return user.Schema.Source.IsEquivalentTo(_given) ? user.Schema : Find([user])?.Schema ?? throw NotPermitted(overwrite);

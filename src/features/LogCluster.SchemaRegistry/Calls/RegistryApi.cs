@@ -95,9 +95,9 @@ internal static class RegistryApi
                 RegistryRecords.Mode,
                 subject.FirstOrDefault()
             ).Serve(),
-            (_, ["contexts", ..]) => throw CallContext.Unsupported("other contexts than the default"),
+            (_, ["contexts", ..]) => throw CallContext.Unsupported("non-default contexts"),
             (_, ["exporters", ..]) => throw CallContext.Unsupported("exporters"),
-            (_, ["dek-registry", ..]) => throw CallContext.Unsupported("the encryption of fields"),
+            (_, ["dek-registry", ..]) => throw CallContext.Unsupported("field-level encryption"),
             _ => throw new RejectedCallException(RegistryError.NotFound, "HTTP 404 Not Found"),
         };
 }

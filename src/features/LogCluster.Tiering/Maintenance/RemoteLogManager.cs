@@ -388,7 +388,7 @@ public sealed class RemoteLogManager(
         }
         catch (Exception e)
         {
-            var what = operation == BucketOperation.Copy ? "a segment cannot be copied" : "a segment cannot be deleted";
+            var what = operation == BucketOperation.Copy ? "a segment cannot be uploaded" : "a segment cannot be deleted";
             if (replica.IsLeader && !_wakes.IsClosed)
                 log.Remote.Report(operation, $"{what}: {e.Message}");
             if (e is IOException)

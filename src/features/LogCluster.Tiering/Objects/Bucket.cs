@@ -67,7 +67,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
             var found = new byte[expected.Length];
             var count = await store.ReadAsync(Keys.Of(segment, ending), 0, found, deadline.Token);
             if (!found.AsSpan(0, count).SequenceEqual(expected))
-                throw new IOException($"{settings} does not return the object that it has just taken");
+                throw new IOException($"{settings} does not return the object that it has just accepted");
         });
 
     /// <summary>
@@ -221,7 +221,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
         catch (OperationCanceledException e)
         {
             Metrics?.OnFailed(operation);
-            throw new IOException($"{settings} has not answered for {(timeout ?? StallMax).TotalSeconds} seconds", e);
+            throw new IOException($"{settings} has not responded for {(timeout ?? StallMax).TotalSeconds} seconds", e);
         }
         catch
         {

@@ -13,27 +13,31 @@ public sealed class TieringMetrics
     /// <param name="isFailing">Returns whether this node has a broker-wide problem with its store.</param>
     public TieringMetrics(Meter meter, Func<IEnumerable<RemoteStatus>> led, Func<bool> isFailing)
     {
-        _transferred = meter.CreateCounter<long>("logcluster.remote.transferred", "By", "Bytes copied to the bucket, and read from it.");
-        _errors = meter.CreateCounter<long>("logcluster.remote.errors", null, "Calls of the bucket that failed or timed out.");
+        _transferred = meter.CreateCounter<long>(
+            "logcluster.remote.transferred",
+            "By",
+            "Bytes uploaded to and downloaded from tiered storage."
+        );
+        _errors = meter.CreateCounter<long>("logcluster.remote.errors", null, "Object store requests that failed or timed out.");
         foreach (var operation in Enum.GetValues<BucketOperation>())
             _errors.Add(0, LabelOf(operation));
         meter.CreateObservableGauge(
             "logcluster.remote.size",
             () => led().Sum(status => status.RemoteBytes),
             "By",
-            "Bytes in the bucket, of the partitions that this node leads."
+            "Bytes in tiered storage, for the partitions that this node leads."
         );
         meter.CreateObservableGauge(
             "logcluster.remote.pending",
             () => led().Sum(status => status.PendingBytes),
             "By",
-            "Bytes of sealed segments that the bucket lacks, of the partitions that this node leads."
+            "Bytes of sealed segments that are waiting for upload, for the partitions that this node leads."
         );
         meter.CreateObservableGauge(
             "logcluster.remote.failing.partitions",
             () => led().Count(status => status.Problem is not null),
             null,
-            "Partitions that this node leads whose copies, deletions or reads in the bucket fail, or whose copies fall behind."
+            "Partitions led by this node whose uploads, remote deletions or remote reads fail, or whose uploads lag."
         );
         meter.CreateObservableGauge(
             "logcluster.remote.store.failing",

@@ -69,7 +69,7 @@ public sealed class RemoteLog : IRemoteLog
             var trend = _trend;
             var ofCopies = _services.Identity.Problem
                 ?? _problems[(int)BucketOperation.Copy]
-                ?? (trend.IsFallingBehind && Replica.IsLeader ? "the copies are slower than the producers" : null);
+                ?? (trend.IsFallingBehind && Replica.IsLeader ? "uploads are slower than the producers" : null);
             var other = Array.Find(_problems, problem => problem is not null) ?? Eviction.Problem;
             return new(remoteBytes, pendingBytes, Lost.Problem ?? ofCopies ?? other)
             {
@@ -176,7 +176,7 @@ public sealed class RemoteLog : IRemoteLog
     {
         if (offset < Replica.Log.LogStartOffset)
             return false;
-        Report(BucketOperation.Read, $"neither the disk nor a known segment in the bucket has offset {offset}");
+        Report(BucketOperation.Read, $"no local or known remote segment contains offset {offset}");
         return true;
     }
 

@@ -258,7 +258,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
             var epochs = LeaderEpochCheckpoint.TryParse(Encoding.UTF8.GetString(manifest.Slice(indexes.Span, IndexKind.LeaderEpoch)));
             var producers = manifest.Slice(indexes.Span, IndexKind.ProducerSnapshot).ToArray();
             if (epochs is null || (producers.Length > 0 && ProducerSnapshot.TryDecode(producers) is null))
-                throw new InvalidDataException("its leader epochs or its producers are damaged");
+                throw new InvalidDataException("its leader epoch checkpoint or producer snapshot is damaged");
             return new LoadedStart(new(segment.EndOffset, epochs.FindAll(entry => entry.StartOffset < segment.EndOffset), producers));
         }
     }

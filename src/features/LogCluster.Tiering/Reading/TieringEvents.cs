@@ -12,7 +12,7 @@ public static partial class TieringEvents
     [LoggerMessage(
         EventId = EventIds.BucketInUse,
         Level = LogLevel.Information,
-        Message = "Topics with remote.storage.enable keep their old segments in {Bucket}"
+        Message = "Topics with remote.storage.enable store their old segments in {Bucket}"
     )]
     public static partial void LogBucketInUse(this ILogger logger, BucketSettings bucket);
 
@@ -26,7 +26,7 @@ public static partial class TieringEvents
     [LoggerMessage(
         EventId = EventIds.SegmentCopied,
         Level = LogLevel.Debug,
-        Message = "Copied the offsets {First} to {Last} of {Partition} to the bucket in {Duration}"
+        Message = "Uploaded offsets {First} to {Last} of {Partition} to tiered storage in {Duration}"
     )]
     internal static partial void LogSegmentCopied(this ILogger logger, long first, long last, RemotePartition partition, Duration duration);
 

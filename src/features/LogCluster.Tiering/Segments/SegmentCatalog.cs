@@ -63,7 +63,7 @@ public sealed class SegmentCatalog(
         var error = await writes.WriteSystemRecordsAsync(batch);
         return error == ErrorCode.None
             ? await RefreshAsync(id)
-            : throw new IOException($"{topic.Name}-{batch.Partition} takes no record: {error}");
+            : throw new IOException($"{topic.Name}-{batch.Partition} rejects writes: {error}");
     }
 
     private async Task<TopicImage> TopicAsync() =>

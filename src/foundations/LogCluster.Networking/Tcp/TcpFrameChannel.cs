@@ -172,9 +172,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
     {
         // A record of TLS begins with its type and the major version 3.
         if (!_hasReceived && _header is [TlsTransport.AlertRecord, 3, ..])
-            throw new InvalidFrameException($"{Remote} speaks TLS: set security.protocol to SSL or SASL_SSL.");
+            throw new InvalidFrameException($"{Remote} uses TLS: set security.protocol to SSL or SASL_SSL.");
         if (!_hasReceived && _header is [TlsTransport.HandshakeRecord, 3, ..])
-            throw new InvalidFrameException("The client speaks TLS, but this listener does not.");
+            throw new InvalidFrameException("The client uses TLS, but this listener does not.");
         if (!_hasReceived && ProxyHeader.Begins(_header))
             throw new InvalidFrameException(
                 "The peer sends a PROXY header. It must be in logcluster.proxy.protocol.sources, "
@@ -293,7 +293,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
         }
     }
 
-    private static IOException ClosedHere() => new("The connection was closed here.");
+    private static IOException ClosedHere() => new("The connection was closed locally.");
 
     public void Dispose()
     {

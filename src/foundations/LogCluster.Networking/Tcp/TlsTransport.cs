@@ -52,7 +52,7 @@ internal sealed class TlsTransport : IByteTransport
             {
                 await tls.DisposeAsync();
                 if (e is ObjectDisposedException)
-                    throw new IOException($"The TLS handshake with {remote} was not finished in time.", e);
+                    throw new IOException($"The TLS handshake with {remote} timed out.", e);
                 throw;
             }
         });
@@ -109,8 +109,8 @@ internal sealed class TlsTransport : IByteTransport
     private IOException Explain(Exception? cause) =>
         _undecided is { } server
             ? new LoginException(
-                $"{server} closed the connection after the TLS handshake, and only its log says why. It may be too busy, "
-                    + "or it may require a client certificate that it trusts (ssl.keystore.location).",
+                $"{server} closed the connection after the TLS handshake; see its log for the reason. It may be too busy, or it "
+                    + "may require a client certificate that it trusts (ssl.keystore.location).",
                 cause
             )
             : new IOException($"The TLS connection broke: {cause?.GetBaseException().Message}", cause);
@@ -137,7 +137,7 @@ internal sealed class TlsTransport : IByteTransport
                 return;
             // The fatal alert unexpected_message, by which clients recognise their mistake.
             await WriteAsync(new byte[] { AlertRecord, 3, 3, 0, 2, 2, 10 });
-            throw new LoginException("The client does not speak TLS: it needs security.protocol SSL or SASL_SSL.");
+            throw new LoginException("The client does not use TLS: set its security.protocol to SSL or SASL_SSL.");
         }
 
         /// <summary>

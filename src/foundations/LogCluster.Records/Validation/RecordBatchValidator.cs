@@ -62,7 +62,7 @@ public static class RecordBatchValidator
         {
             return ValidatedBatch.Rejected(
                 ErrorCode.UnsupportedCompressionType,
-                $"Zstd needs Produce version {ZstdProduceVersionMin} or newer."
+                $"Zstd requires Produce version {ZstdProduceVersionMin} or newer."
             );
         }
 

@@ -73,5 +73,5 @@ internal sealed class PatternBuilder(int statesMax)
         );
 
     private PatternState Counted(PatternState state) =>
-        ++StateCount <= statesMax ? state : throw new FormatException($"The pattern needs more than {statesMax} states.");
+        ++StateCount <= statesMax ? state : throw new FormatException($"The pattern requires more than {statesMax} states.");
 }

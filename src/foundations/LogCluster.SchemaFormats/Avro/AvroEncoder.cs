@@ -115,7 +115,7 @@ internal sealed class AvroEncoder(WorkBudget workBudget, bool isDefault)
                 return $".{field.Name}{fault}";
         }
 
-        return members.Count == 0 || isDefault ? null : $".{Excerpt.Of(members.Keys.First())} is no field of {type}";
+        return members.Count == 0 || isDefault ? null : $".{Excerpt.Of(members.Keys.First())} is not a field of {type}";
     }
 
     private string? TryWriteUnion(AvroType union, JsonElement value, ArrayBufferWriter<byte> output)

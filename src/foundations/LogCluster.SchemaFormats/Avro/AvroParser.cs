@@ -36,7 +36,7 @@ internal sealed class AvroParser(WorkBudget workBudget)
                 && field.Default is { } value
                 && new AvroEncoder(workBudget, isDefault: true) { AcceptsAnyString = true }.TryWrite(field.Type, value, new()) is not null
             )
-                throw new SchemaException($"The default {value.Shown()} of the field {field.Name} is no {field.Type}.");
+                throw new SchemaException($"The default {value.Shown()} of the field {field.Name} is not a valid {field.Type}.");
         }
 
         return root;
@@ -47,7 +47,7 @@ internal sealed class AvroParser(WorkBudget workBudget)
         using var level = workBudget.Descend();
         if (json.ValueKind == JsonValueKind.Array)
             return UnionOf(json, space);
-        var word = json.AsText() ?? json.Find("type")?.AsText() ?? throw new SchemaException($"{json.Shown()} names no type.");
+        var word = json.AsText() ?? json.Find("type")?.AsText() ?? throw new SchemaException($"{json.Shown()} is not a type.");
         var isObject = json.ValueKind == JsonValueKind.Object;
         if (!Kinds.TryGetValue(word == "error" ? "record" : word, out var kind) || (kind > AvroKind.String && !isObject))
             return _named.GetValueOrDefault(Qualified(word, space))
@@ -72,7 +72,7 @@ internal sealed class AvroParser(WorkBudget workBudget)
             case AvroKind.Fixed:
                 type.SizeBytes = json.Find("size")?.AsInt() is >= 0 and int size
                     ? size
-                    : throw new SchemaException($"The fixed {type} needs a size.");
+                    : throw new SchemaException($"The fixed {type} requires a size.");
                 break;
             case AvroKind.Array or AvroKind.Map:
                 type.Element = TypeOf(Require(json, kind == AvroKind.Map ? "values" : "items"), space);
@@ -144,7 +144,9 @@ internal sealed class AvroParser(WorkBudget workBudget)
             last.Length > 0
             && name.Length <= NameLengthMax
             && (!_isStrict || (!char.IsDigit(last[0]) && last.All(letter => letter == '_' || char.IsLetterOrDigit(letter))));
-        return isValid ? name : throw new SchemaException($"{json.Shown()} is no name: use letters, digits and _, and no digit first.");
+        return isValid
+            ? name
+            : throw new SchemaException($"{json.Shown()} is not a valid name: use letters, digits and _, and do not start with a digit.");
     }
 
     private string Qualified(string name, string space)

@@ -94,7 +94,7 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
     private Conflict? CompareCase(JsonRule reader, List<JsonRule> writer, string place) =>
         ValuesOf(writer) is { } values
             ? First(values, value =>
-                Allows([reader], value) == true ? null : new(place, $"the reader refuses the writer's value {value.Shown()}", Loosen)
+                Allows([reader], value) == true ? null : new(place, $"the reader rejects the writer's value {value.Shown()}", Loosen)
             )
             : First(SingleKinds.Where(kind => KindsOf(writer).HasFlag(kind)), kind => CompareKind(reader, writer, kind, place));
 
@@ -167,7 +167,7 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
         if (near.Count > 1 && keyword == "oneOf")
             return new(
                 place,
-                "a value of the writer may fit several choices of the reader's oneOf",
+                "a value of the writer may match several branches of the reader's oneOf",
                 "Use anyOf, or give each choice a required property with a const"
             );
         var conflicts = near.ConvertAll(choice => CompareKind(choice, writer, kind, place));
@@ -202,7 +202,7 @@ internal sealed class JsonInclusion(WorkBudget workBudget)
         if (reader.Required.FirstOrDefault(name => !writer.Exists(rule => rule.Required.Contains(name))) is { } missing)
             return new(
                 $"{place}.{missing}",
-                "the reader requires this property, and the writer may leave it out",
+                "the reader requires this property, and the writer may omit it",
                 "Add or remove only optional properties"
             );
         var names = writer.Append(reader).SelectMany(rule => rule["properties"].Keys).Distinct(StringComparer.Ordinal);

@@ -84,7 +84,7 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
         if (place.Json.ValueKind is JsonValueKind.True or JsonValueKind.False)
             return rule;
         if (place.Json.ValueKind != JsonValueKind.Object)
-            throw new SchemaException($"{place.Json.Shown()} stands where a schema must be.");
+            throw new SchemaException($"Expected a schema, but found {place.Json.Shown()}.");
         // The older drafts ignore all that stands beside a reference.
         var isOnlyReference = !place.IsModern && place.Json.Find("$ref") is not null;
         Name(place);
@@ -240,7 +240,7 @@ internal sealed class JsonRuleParser(WorkBudget workBudget, bool isStrict)
     private static JsonKinds KindsOf(JsonElement type) =>
         type.AsText() is ("null" or "boolean" or "integer" or "number" or "string" or "array" or "object") and var word
             ? Enum.Parse<JsonKinds>(word, ignoreCase: true)
-            : throw new SchemaException($"{type.Shown()} is no type of JSON Schema.");
+            : throw new SchemaException($"{type.Shown()} is not a JSON Schema type.");
 
     /// <summary>A value in a document that a JSON pointer can address.</summary>
     private sealed class Place(JsonElement json, Uri origin, bool isModern)

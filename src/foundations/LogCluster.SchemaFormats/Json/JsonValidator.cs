@@ -88,7 +88,7 @@ internal sealed class JsonValidator(WorkBudget workBudget)
         }
 
         return JsonKinds.Number.HasFlag(kind) && rule.Numbers.TryGetValue("multipleOf", out var factor) && !IsMultiple(measure, factor)
-            ? $" is no multiple of {factor}"
+            ? $" is not a multiple of {factor}"
             : null;
     }
 
@@ -99,16 +99,16 @@ internal sealed class JsonValidator(WorkBudget workBudget)
         if (FaultOfAll(ConjunctsOf(rule), value, seen) is { } fault)
             return fault;
         if (rule["anyOf"].Count > 0 && Evaluate("anyOf").TrueForAll(fits => fits == false))
-            return " fits no choice of anyOf";
+            return " matches no branch of anyOf";
         if (rule["oneOf"].Count > 0 && Evaluate("oneOf") is var results)
         {
             var count = results.Count(fits => fits == true);
             if (count > 1 || results.TrueForAll(fits => fits == false))
-                return $" fits {count} choices of oneOf";
+                return $" matches {count} branches of oneOf";
         }
 
         if (rule.One("not") is { } forbidden && Fits(forbidden, value) == true)
-            return " fits the schema under \"not\"";
+            return " matches the schema under \"not\"";
         if (rule.One("if") is not { } condition)
             return null;
         if (Fits(condition, value, seen) is { } holds)
@@ -202,7 +202,7 @@ internal sealed class JsonValidator(WorkBudget workBudget)
         return
             wanted is not null
             && (count < rule.Numbers.GetValueOrDefault("minContains", 1) || certain > rule.Numbers.GetValueOrDefault("maxContains", count))
-            ? $" has {count} items that fit \"contains\""
+            ? $" has {count} items that match \"contains\""
             : null;
     }
 

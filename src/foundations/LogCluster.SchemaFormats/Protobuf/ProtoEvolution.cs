@@ -47,7 +47,7 @@ internal sealed class ProtoEvolution(WorkBudget workBudget)
         {
             var (written, place) = (writer.Fields.GetValueOrDefault(field.Number), $"{reader}.{field.Name}");
             if (field.IsRequired && written?.IsRequired != true)
-                Add(place, "the reader requires this field, and the writer may leave it out", "Add or remove only optional fields");
+                Add(place, "the reader requires this field, and the writer may omit it", "Add or remove only optional fields");
             if (written is not null)
                 Compare(field, written, place);
         }

@@ -135,7 +135,7 @@ internal sealed class ProtoJson(Dictionary<string, ProtoMessage> messages, WorkB
             .Select(member =>
                 (
                     Field: message.Named.GetValueOrDefault(member.Key)
-                        ?? throw new SchemaException($"{Excerpt.Of(member.Key)} is no field of {message}."),
+                        ?? throw new SchemaException($"{Excerpt.Of(member.Key)} is not a field of {message}."),
                     member.Value
                 )
             )
@@ -171,7 +171,7 @@ internal sealed class ProtoJson(Dictionary<string, ProtoMessage> messages, WorkB
     private static JsonElement Expect(JsonElement value, JsonValueKind kind, string place) =>
         value.ValueKind == kind
             ? value
-            : throw new SchemaException($"{place} is {value.Shown()}, which is no {kind.ToString().ToLowerInvariant()}.");
+            : throw new SchemaException($"{place} is {value.Shown()}, which is not a valid {kind.ToString().ToLowerInvariant()}.");
 
     private void DecodeList(ProtoField field, List<ProtoValue> values, Utf8JsonWriter json)
     {

@@ -133,6 +133,6 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Work
         else if (BuiltInProtos.FindCommon(path) is { } common)
             _loaded[path] = (common, Add(common, isStrict));
         else if (isStrict)
-            throw new SchemaException($"The import {Excerpt.Of(path)} needs a reference with that name.");
+            throw new SchemaException($"The import {Excerpt.Of(path)} requires a reference with that name.");
     }
 }

@@ -48,7 +48,7 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
         if (field is null || (owner.Fields.GetValueOrDefault(field.Number) != field && !isPackedInAny))
             throw new SchemaException($"The option {Excerpt.Of(Name.TrimStart('('))} is not defined. Import the file that defines it.");
         if ((field.Message is null) != (Members is null))
-            throw new SchemaException($"The option {field.Name} needs a value of the type {field.TypeText}.");
+            throw new SchemaException($"The option {field.Name} requires a value of the type {field.TypeText}.");
         if (isPackedInAny)
             ProtoWire.Write(output, owner.Fields[1], new(0, Encoding.UTF8.GetBytes(Name[1..])));
         var inner = new ArrayBufferWriter<byte>();
@@ -88,7 +88,7 @@ internal sealed record ProtoOption(string Name, string? Constant = null, byte[]?
             ? !(IsPath && field.IsRepeated)
             : field.IsNumeric == (Bytes is null) && (isInLiteral || field.AcceptsConstant(Text));
         if (!isValid || (!isInLiteral && Name[0] != '(' && Name != field.Name))
-            throw new SchemaException($"The option {field.Name} needs its declared name and a value of the type {field.TypeText}.");
+            throw new SchemaException($"The option {field.Name} requires its declared name and a value of the type {field.TypeText}.");
         var inner = field.IsRepeated ? new(StringComparer.Ordinal) : assigned;
         Members?.ForEach(member => member.Validate(field.Message!, findExtension, inner, path, isInLiteral: !IsPath));
         if (!IsPath && field.Message?.Required.FirstOrDefault(one => !inner.Contains($"{path}.{one.Number}")) is { } missing)

@@ -63,7 +63,9 @@ internal sealed partial class ProtoTokens
     }
 
     public SchemaException Fault(string expected) =>
-        new($"Line {_text.AsSpan(0, _end).Count('\n') + 1} needs {expected}, but has {(Next.Length == 0 ? "ended" : Excerpt.Of(Next))}.");
+        new(
+            $"Line {_text.AsSpan(0, _end).Count('\n') + 1} requires {expected}, but has {(Next.Length == 0 ? "ended" : Excerpt.Of(Next))}."
+        );
 
     public bool Skip(string token)
     {

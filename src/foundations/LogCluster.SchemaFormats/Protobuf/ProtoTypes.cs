@@ -43,7 +43,7 @@ internal sealed class ProtoTypes(WorkBudget workBudget)
                 message.Descriptor.Options?.MapEntry == true
                 && message.Descriptor.Field is not [{ Number: 1, TypeName: "" }, { Number: 2 }]
             )
-                throw new SchemaException($"The map {message} needs a key that is a number or a string, and a value.");
+                throw new SchemaException($"The map {message} requires a key that is a number or a string, and a value.");
             AddExtensions(message.Descriptor.Extension, message.Name, file);
         }
 

@@ -177,7 +177,7 @@ internal static class ProtoWire
                     ReadValue(input, inner, workBudget);
                 return new(0, start[..^left]);
             default:
-                throw new SchemaException($"{tag} is no tag of a field.");
+                throw new SchemaException($"{tag} is not a valid field tag.");
         }
     }
 

@@ -24,7 +24,9 @@ public sealed class PlainServer
             .ToDictionary(option => option.Key[JaasOptions.UserPrefix.Length..], option => DigestOf(option.Value), StringComparer.Ordinal);
         _others = JaasOptions.Of(settings).GetValueOrDefault(ScramUsersOption) == "true" ? identifyScramUser : null;
         if (_digests.Count == 0 && _others is null)
-            throw new InvalidDataException($"PLAIN has no users: name them in {JaasOptions.Key} or a JAAS file as user_NAME=\"PASSWORD\".");
+            throw new InvalidDataException(
+                $"PLAIN has no users: define them in {JaasOptions.Key} or a JAAS file as user_NAME=\"PASSWORD\"."
+            );
     }
 
     public bool Knows(string user) => _digests.ContainsKey(user);

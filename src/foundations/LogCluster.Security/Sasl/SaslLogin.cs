@@ -36,7 +36,9 @@ public sealed class SaslLogin : ILogin
             throw SaslNames.Unsupported(mechanismKey, Mechanism);
         var options = JaasOptions.Of(own);
         if (!options.TryGetValue("username", out var user) || !options.TryGetValue("password", out var password))
-            throw new InvalidDataException($"A login with {Mechanism} needs username and password in {JaasOptions.Key} or a JAAS file.");
+            throw new InvalidDataException(
+                $"Authentication with {Mechanism} requires username and password in {JaasOptions.Key} or a JAAS file."
+            );
         var isToken = "true".Equals(options.GetValueOrDefault("tokenauth"), StringComparison.OrdinalIgnoreCase);
         Account = isToken ? null : (user, password);
         _converse = ConversationOf(scram, user, password, isToken);
@@ -74,7 +76,7 @@ public sealed class SaslLogin : ILogin
             if (offer.Body.ErrorCode != ErrorCode.None)
                 throw new LoginException(
                     offer.Body.Mechanisms is []
-                        ? "The listener has no SASL."
+                        ? "The listener does not use SASL."
                         : $"The listener offers {string.Join(", ", offer.Body.Mechanisms)}."
                 );
             await _converse(ExchangeAsync);
@@ -82,7 +84,7 @@ public sealed class SaslLogin : ILogin
         }
         catch (LoginException e)
         {
-            var sentence = $"Cannot log in to {connection.Remote} with {Mechanism}: {e.Message}";
+            var sentence = $"Cannot authenticate to {connection.Remote} with {Mechanism}: {e.Message}";
             Refused?.Invoke(sentence);
             throw new LoginException(sentence, e);
         }

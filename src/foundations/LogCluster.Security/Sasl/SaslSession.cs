@@ -52,7 +52,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         return new(
             key == ApiKey.ApiVersions && _versionRequests <= VersionRequestsMax
                 ? null
-                : Refuse($"The client sent {key} without a login: it needs a security.protocol with SASL.")
+                : Refuse($"The client sent {key} before authenticating: set its security.protocol to SASL_SSL or SASL_PLAINTEXT.")
         );
     }
 
@@ -103,13 +103,15 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
                 Mechanisms = names,
             }
         );
-        return _offer is null ? Refuse($"The client asks for a mechanism other than {string.Join(", ", names)}.", response) : new(response);
+        return _offer is null
+            ? Refuse($"The client requested a mechanism other than {string.Join(", ", names)}.", response)
+            : new(response);
     }
 
     private ValueTask<GuardReply?> ReadMessageAsync(ReadOnlyMemory<byte> frame) =>
         Read<SaslAuthenticateRequest>(frame, ApiKey.SaslAuthenticate) is var (header, request)
             ? AnswerAsync(header, request.AuthBytes)
-            : new(Refuse("The client sent a request other than SaslAuthenticate during its login."));
+            : new(Refuse("The client sent a request other than SaslAuthenticate during authentication."));
 
     private async ValueTask<GuardReply?> AnswerAsync(RequestHeader? header, ReadOnlyMemory<byte> message)
     {
@@ -155,7 +157,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
     private long Begin(Identity identity, TimeSpan sessionMax)
     {
         if (Identity is not null && Identity.Principal != identity.Principal)
-            throw new LoginException($"The connection of {Identity.Principal} cannot become that of {identity.Principal}.");
+            throw new LoginException($"The connection of {Identity.Principal} cannot reauthenticate as {identity.Principal}.");
         var lifetime = identity.ExpiresAt - time.GetUtcNow();
         if (lifetime <= TimeSpan.Zero)
             throw new LoginException($"The token of {identity.Principal} has expired.");

@@ -32,7 +32,7 @@ public static class SaslNames
     public const string OAuthBearer = "OAUTHBEARER";
 
     internal static InvalidDataException Unsupported(string key, string mechanism) =>
-        new($"{key} names {mechanism}, which is not supported; there are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.");
+        new($"{key} specifies {mechanism}, which is not supported; valid values are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.");
 
     /// <summary>A user in a message (RFC 5801, section 4).</summary>
     internal static string Escape(string user) =>
@@ -48,10 +48,10 @@ public static class SaslNames
     internal static void RefuseImpersonation(string authorizationId, string own)
     {
         if (authorizationId.Length > 0 && authorizationId != own)
-            throw new LoginException("The client asks to act as another user.");
+            throw new LoginException("The client requested to act as another user.");
     }
 
-    internal static LoginException Malformed() => new("A message of the login is malformed.");
+    internal static LoginException Malformed() => new("A SASL message is malformed.");
 
     /// <summary>An unknown name stays out of the log: it may be a password in the wrong field.</summary>
     public static LoginException WrongPassword(string user, bool isKnown) =>

@@ -76,7 +76,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
             throw SaslNames.Malformed();
         // librdkafka before 2.6.1 repeats its own nonce in front. That form still has the fresh one (CVE-2024-56128).
         if (nonce != begun.Nonce && nonce != begun.ClientNonce + begun.Nonce)
-            throw new LoginException("The nonce is not that of this login.");
+            throw new LoginException("The nonce does not match this authentication exchange.");
         var transcript = Encoding.UTF8.GetBytes($"{begun.Transcript},{message[..message.LastIndexOf(',')]}");
         ScramClient.Xor(clientKey, mechanism.Hmac(begun.Credential.StoredKey, transcript));
         if (!IsKeyOf(begun.Credential, clientKey) || begun.Identity is null || !IsCurrent(begun, begun.Identity))

@@ -43,7 +43,7 @@ internal sealed class TokenCheck(SigningKeys keys, string issuer, string[] audie
         catch (Exception)
         {
             // The parser throws many types, and their messages may quote the token.
-            throw new LoginException("The token is no JSON Web Token.");
+            throw new LoginException("The token is not a JSON Web Token (JWT).");
         }
     }
 

@@ -28,7 +28,7 @@ public static partial class JaasFile
         var own = listener is null ? Find("KafkaClient") : Find($"{listener}.KafkaServer") ?? Find("KafkaServer");
         // Taken literally, the name of the property would be the password.
         if (own?.Value.Contains("${", StringComparison.Ordinal) == true)
-            throw new InvalidDataException($"{path} refers to a property of Java with ${{...}}. Write the value itself.");
+            throw new InvalidDataException($"{path} refers to a Java system property with ${{...}}. Set the value directly.");
         return own is null ? [] : [.. own.Groups["entry"].Captures.Select(entry => entry.Value)];
 
         Match? Find(string name) => sections.FirstOrDefault(section => section.Groups["name"].Value == name);

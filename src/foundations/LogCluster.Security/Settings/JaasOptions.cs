@@ -51,7 +51,7 @@ internal static partial class JaasOptions
             throw new InvalidDataException($"{source} must have the form: MODULE required NAME=\"VALUE\" ...;");
         var module = parts["module"].Value;
         if (!Modules.Contains(module, StringComparer.Ordinal))
-            throw new InvalidDataException($"{source} names {module}, but LogCluster runs no Java classes.");
+            throw new InvalidDataException($"{source} specifies {module}, but LogCluster cannot run Java classes.");
         var options = new Dictionary<string, string>(StringComparer.Ordinal);
         foreach (var (name, value) in parts["name"].Captures.Zip(parts["value"].Captures))
             options[name.Value.Trim('"')] = Escape().Replace(value.Value, "${letter}");

@@ -101,7 +101,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
                     name.StartsWith(KafkaPackage, StringComparison.Ordinal) && BuiltIn.Contains(name.Split('.')[^1], StringComparer.Ordinal)
                 )
             )
-                throw new InvalidDataException($"{key} is {name}, but LogCluster runs no Java classes.");
+                throw new InvalidDataException($"{key} is {name}, but LogCluster cannot run Java classes.");
         }
     }
 }

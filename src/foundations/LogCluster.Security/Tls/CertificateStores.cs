@@ -50,7 +50,7 @@ internal sealed partial class CertificateStores
     private byte[]? Read(string store, params string[] inlineKeys)
     {
         if (_settings.Text($"{store}.type")?.ToUpperInvariant() is { } type and not ("PEM" or "PKCS12" or "JKS"))
-            throw new InvalidDataException($"{store}.type is {type}; there are PEM, PKCS12 and JKS.");
+            throw new InvalidDataException($"{store}.type is {type}; valid values are PEM, PKCS12 and JKS.");
         var (inline, path) = (
             string.Concat(inlineKeys.Select(key => _settings.Text($"{store}.{key}"))),
             _settings.Text($"{store}.location")
@@ -92,7 +92,7 @@ internal sealed partial class CertificateStores
         {
             // BouncyCastle has no common type for the faults of a damaged file.
             throw new InvalidDataException(
-                $"{NameOf(store)} cannot be opened: its password is wrong, or it is no intact PEM, PKCS12 or JKS.",
+                $"{NameOf(store)} cannot be opened: its password is wrong, or it is not a valid PEM, PKCS12 or JKS file.",
                 e
             );
         }

@@ -41,7 +41,7 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
     public bool Judge(object _, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
     {
         if (certificate is not X509Certificate2 shown || chain is null)
-            Fault = IsOptional && certificate is null ? null : "The peer has shown no certificate, but one is required.";
+            Fault = IsOptional && certificate is null ? null : "The peer presented no certificate, but mTLS requires one.";
         else if ((FaultOf(shown, chain, errors) ?? NodeKey?.FaultOf(shown)) is { } fault)
             Fault = $"The certificate {Printable(shown.Subject)} {fault}.";
         return Fault is null;

@@ -87,6 +87,6 @@ public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false,
         var errors = chain.Build(stores.Chain[0]) ? SslPolicyErrors.None : SslPolicyErrors.RemoteCertificateChainErrors;
         return check.Judge(stores, stores.Chain[0], chain, errors)
             ? null
-            : $"Nodes with the new stores would refuse each other. {check.Fault}";
+            : $"Nodes with the new stores would reject each other. {check.Fault}";
     }
 }

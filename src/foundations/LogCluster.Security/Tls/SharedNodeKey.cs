@@ -17,7 +17,7 @@ public sealed class SharedNodeKey(Func<TlsContext> ofNodes, bool isBetweenNodes)
         if (own is not null && own.PublicKey.ExportSubjectPublicKeyInfo().SequenceEqual(shown.PublicKey.ExportSubjectPublicKeyInfo()))
             return null;
         return isBetweenNodes || (own is not null && DistinguishedName.Of(own.SubjectName) == DistinguishedName.Of(shown.SubjectName))
-            ? "lacks the key of the nodes (logcluster.ssl.nodes.share.key)"
+            ? "lacks the shared node key (logcluster.ssl.nodes.share.key)"
             : null;
     }
 }

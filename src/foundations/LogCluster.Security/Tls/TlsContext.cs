@@ -136,7 +136,8 @@ public sealed class TlsContext
     private static string Explain(Exception failure) =>
         failure.GetBaseException().Message switch
         {
-            _ when failure is IOException => "The client left during the TLS handshake; it may not accept the certificate of this node.",
+            _ when failure is IOException =>
+                "The client disconnected during the TLS handshake; it may not accept the certificate of this node.",
             var text when text.Contains("alert", StringComparison.Ordinal) =>
                 $"The client refused the certificate or the TLS settings of this node ({text}).",
             var text => $"The TLS handshake failed ({text}).",
@@ -207,7 +208,7 @@ public sealed class TlsContext
         var protocols = IfNamed("TLSv1.2", SslProtocols.Tls12) | IfNamed("TLSv1.3", SslProtocols.Tls13);
         return protocols != SslProtocols.None
             ? protocols
-            : throw new InvalidDataException("ssl.enabled.protocols must name TLSv1.2 or TLSv1.3.");
+            : throw new InvalidDataException("ssl.enabled.protocols must include TLSv1.2 or TLSv1.3.");
 
         SslProtocols IfNamed(string name, SslProtocols protocol) =>
             names.Length == 0 || names.Contains(name, StringComparer.Ordinal) ? protocol : SslProtocols.None;
@@ -219,5 +220,5 @@ public sealed class TlsContext
     private static TlsCipherSuite SuiteOf(string name) =>
         Enum.TryParse<TlsCipherSuite>(name, out var suite)
             ? suite
-            : throw new InvalidDataException($"ssl.cipher.suites names the unknown suite {name}.");
+            : throw new InvalidDataException($"ssl.cipher.suites contains the unknown suite {name}.");
 }

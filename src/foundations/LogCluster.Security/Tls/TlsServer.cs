@@ -22,9 +22,11 @@ public sealed class TlsServer
         (_context, _asksForCertificate, RequiresCertificate) = (context, clientAuth is not (null or "none"), clientAuth is "required");
         _rules = new PrincipalRules(settings.Text(PrincipalRules.Key) ?? "DEFAULT");
         if (context.ExpiresAt is null)
-            throw new InvalidDataException("TLS needs a certificate: set ssl.keystore.location.");
+            throw new InvalidDataException("TLS requires a certificate: set ssl.keystore.location.");
         if (_asksForCertificate && !context.HasTrustStore)
-            throw new InvalidDataException("ssl.client.auth needs ssl.truststore.location, or any public certificate would be let in.");
+            throw new InvalidDataException(
+                "ssl.client.auth requires ssl.truststore.location, or any public certificate would be accepted."
+            );
     }
 
     public bool RequiresCertificate { get; }

@@ -157,10 +157,7 @@ public sealed class LeaderAppends
             batch.Header.IsTransactional ? VerificationOf(batch.Header, verified) : null
         );
         if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
-            return ProduceResult.Refused(
-                ErrorCode.NotEnoughReplicas,
-                "An earlier batch was refused a moment ago, and has to be sent again first."
-            );
+            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas, "An earlier batch was just rejected, and must be retried first.");
         if (appended.Error == ErrorCode.RecordListTooLarge && FindOriginal(batch.Bytes.Span, epoch) is { } original)
             return original;
         if (!appended.Succeeded)

@@ -68,10 +68,7 @@ public sealed class ReplicaFaults
     {
         if (reason is IOException fault && DiskFull.Is(fault))
             _lacksSpace = true;
-        _context.ReplicaFailed?.Invoke(
-            _partition,
-            reason ?? new IOException($"The log of {Log.Partition} has failed and takes no more records.")
-        );
+        _context.ReplicaFailed?.Invoke(_partition, reason ?? new IOException($"The log of {Log.Partition} has failed and rejects writes."));
     }
 }
 

@@ -38,8 +38,8 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
         catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
         {
             throw new InvalidDataException(
-                $"{FilePath} is damaged, and it holds this node's vote. Restore it from a backup. "
-                    + $"If this is the only controller, deleting the file is safe; where others have a leader, delete {directory}.",
+                $"{FilePath} is damaged, and it stores this node's vote. Restore it from a backup. If this is the only controller, "
+                    + $"deleting the file is safe; if the other controllers have a leader, delete {directory}.",
                 e
             );
         }

@@ -37,8 +37,8 @@ internal sealed class LockedDirectories
             if ((path == directory || path.StartsWith(_prefix, StringComparison.Ordinal)) && PosixCalls.IdentityOf(directory) != identity)
             {
                 throw new IOException(
-                    $"{directory} is no longer the directory that this process locked: a volume was mounted or unmounted there, "
-                        + "or the directory was moved or deleted. Start the node when the right one is in place.",
+                    $"{directory} is no longer the directory that this process locked: a volume was mounted or unmounted there, or "
+                        + "the directory was moved or deleted. Start the node when the correct volume is mounted.",
                     DeviceFault.StaleCode
                 );
             }

@@ -22,7 +22,7 @@ internal sealed class BlockingCalls(string root, bool usesThreads)
         lock (_abandoned)
         {
             if (_abandoned.Count >= AbandonedMax || _abandoned.Count(other => other == directory) >= AbandonedPerDirectoryMax)
-                throw new IOException($"the directory {root} has not answered {_abandoned.Count} earlier requests");
+                throw new IOException($"the directory {root} has not responded to {_abandoned.Count} earlier requests");
         }
 
         return new(this, directory, cancellation);

@@ -16,7 +16,7 @@ public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyP
             return new(S3: null, url.LocalPath, "");
         // A secret key may have a slash, and would then pass for a part of the prefix.
         if (text.Contains('@', StringComparison.Ordinal))
-            throw new FormatException($"{name} must have no credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
+            throw new FormatException($"{name} must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
         var (endpoint, region) = ((Uri?)null, (string?)null);
         foreach (var option in url.Query.TrimStart('?').Split('&', StringSplitOptions.RemoveEmptyEntries))
         {
@@ -29,7 +29,7 @@ public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyP
                     region = value;
                     break;
                 default:
-                    throw new FormatException($"{name} takes only the options endpoint and region.");
+                    throw new FormatException($"{name} accepts only the options endpoint and region.");
             }
         }
 

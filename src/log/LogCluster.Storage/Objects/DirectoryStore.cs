@@ -133,7 +133,7 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
         if (!disk.DirectoryExists(root))
             throw new IOException($"the directory {root} does not exist");
         var path = Path.GetFullPath(key.TrimStart('/'), root);
-        return path.StartsWith(root + '/', StringComparison.Ordinal) ? path : throw new IOException($"the key {key} leads out of {root}");
+        return path.StartsWith(root + '/', StringComparison.Ordinal) ? path : throw new IOException($"the key {key} points outside {root}");
     }
 
     public void Dispose() { }

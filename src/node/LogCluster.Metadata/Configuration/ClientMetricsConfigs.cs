@@ -28,9 +28,9 @@ public static partial class ClientMetricsConfigs
 
     public static IReadOnlyList<ConfigDefinition> All { get; } =
     [
-        Define("interval.ms", ConfigType.Int, "300000", "Time between two pushes of a client, in ms."),
+        Define("interval.ms", ConfigType.Int, "300000", "The interval at which a client pushes metrics, in ms."),
         Define("match", ConfigType.List, "", "Which clients push: a list of key=pattern, all of which must match."),
-        Define("metrics", ConfigType.List, "", "Prefixes of the names of the metrics to push; * for all."),
+        Define("metrics", ConfigType.List, "", "Name prefixes of the metrics to push; * for all."),
     ];
 
     public static ConfigDefinition? Find(string name) => All.FirstOrDefault(definition => definition.Name == name);

@@ -75,7 +75,7 @@ public static class ConfigRelations
 
         var topic = new TopicConfigs(config, TopicConfigs.NoOverrides);
         if (topic.RetentionMs == 0)
-            yield return $"{topic.Effective("retention.ms").Key} is 0, which deletes all records at once. -1 means no limit.";
+            yield return $"{topic.Effective("retention.ms").Key} is 0, which deletes all records immediately. -1 means no limit.";
         if (topic.SegmentMs < 1)
             yield return $"{Shown("log.roll.ms")} must be at least 1.";
         if (topic.SegmentJitterMs < 0)
@@ -85,7 +85,7 @@ public static class ConfigRelations
         if (config.QueuedMaxRequestBytes is > 0 and var queuedBytes && queuedBytes < config.SocketRequestMaxBytes)
             yield return $"{Shown("socket.request.max.bytes")} must not exceed {Shown("queued.max.request.bytes")}.";
         if (config.MaxConnectionsPerIp == 0 && ConfigDefinition.SplitList(config.MaxConnectionsPerIpOverrides ?? "").Length == 0)
-            yield return "max.connections.per.ip is 0, so no client could connect. Name exceptions in max.connections.per.ip.overrides.";
+            yield return "max.connections.per.ip is 0, so no client could connect. List exceptions in max.connections.per.ip.overrides.";
         var idleMs = config.ConnectionsMaxIdleMs;
         if (idleMs >= 0 && idleMs <= config.ConnectionFailedAuthenticationDelayMs)
             yield return $"{Shown("connection.failed.authentication.delay.ms")} must be less than {Shown("connections.max.idle.ms")}.";
@@ -94,11 +94,11 @@ public static class ConfigRelations
         foreach (var key in NeverEmpty.Where(key => config.IsGiven(key) && config.List(key).Length == 0))
             yield return $"{key} must not be empty. Remove it to get the default.";
         foreach (var (key, served) in Assignors.Where(kind => config.List(kind.Key).Any(name => !IsAmong(kind.Served, name))))
-            yield return $"{Shown(key)} names a Java class of your own. Use {string.Join(" or ", served)}.";
+            yield return $"{Shown(key)} specifies a custom Java class. Use {string.Join(" or ", served)}.";
         if (GroupConfigs.HasDuplicates(config.GroupStreamsRackAwareAssignmentTags))
-            yield return $"{Shown("group.streams.rack.aware.assignment.tags")} names a tag twice.";
+            yield return $"{Shown("group.streams.rack.aware.assignment.tags")} lists a tag twice.";
         foreach (var key in Timers.Where(key => config.Int(key) < 1))
-            yield return $"{Shown(key)} leaves the nodes no time to hear from each other.";
+            yield return $"{Shown(key)} is too short for the nodes to exchange heartbeats.";
         foreach (var key in Codecs.Where(key => config.Int(key) is < 0 or > CodecIdMax))
             yield return $"{Shown(key)} must be the number of a codec, from 0 to {CodecIdMax}.";
     }

@@ -56,8 +56,8 @@ public static class DynamicBrokerConfigs
         var inForce = node?.OfListeners.GetValueOrDefault(key)?.Value ?? (inherits ? node?.Text(known.Name) : null);
         return value is not null && value.Trim() == inForce
             ? null
-            : $"A node reads {known.Name} only at its start: change its configuration file, and restart it. "
-                + "To renew a certificate, replace the file of the store; that needs no restart.";
+            : $"A node reads {known.Name} only at startup: change its configuration file, and restart it. To renew a certificate, "
+                + "replace the keystore file; no restart is required.";
     }
 
     private static bool IsSecurity(ConfigDefinition definition) =>

@@ -56,7 +56,7 @@ public static class GroupConfigs
         key switch
         {
             "streams.assignor.name" when value != "sticky" => $"{key} must be sticky, the only assignor of streams groups.",
-            "streams.rack.aware.assignment.tags" when HasDuplicates(ConfigDefinition.SplitList(value)) => $"{key} names a tag twice.",
+            "streams.rack.aware.assignment.tags" when HasDuplicates(ConfigDefinition.SplitList(value)) => $"{key} lists a tag twice.",
             "share.auto.offset.reset" when value is not ("earliest" or "latest") =>
                 $"{key} must be earliest, latest, or a time such as by_duration:PT1H.",
             "errors.deadletterqueue.topic.name" when value.StartsWith("__", StringComparison.Ordinal) =>

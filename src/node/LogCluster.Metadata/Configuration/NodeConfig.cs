@@ -93,8 +93,8 @@ public sealed partial record NodeConfig
         if (config.RemoteLogStorageUrl is { Length: > 0 })
         {
             config = config
-                .WithDefault("remote.log.storage.system.enable", "true", "default of a node with a bucket")
-                .WithDefault("follower.fetch.last.tiered.offset.enable", "true", "default of a node with a bucket");
+                .WithDefault("remote.log.storage.system.enable", "true", "default with tiered storage")
+                .WithDefault("follower.fetch.last.tiered.offset.enable", "true", "default with tiered storage");
         }
 
         return bySource[true].Aggregate(config, (sum, value) => sum.WithDefault(value.Key, value.Value!, value.Origin));

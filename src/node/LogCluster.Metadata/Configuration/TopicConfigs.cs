@@ -118,7 +118,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
             return $"conflict topic config setting min.compaction.lag.ms ({MinCompactionLagMs}) "
                 + $"> max.compaction.lag.ms ({MaxCompactionLagMs})";
         if (!overrides.ContainsKey(ExchangeSettings.TypeKey) && overrides.Keys.FirstOrDefault(IsOfExchange) is { } stray)
-            return $"{stray} needs an exchange: a topic that was created with {ExchangeSettings.TypeKey}.";
+            return $"{stray} requires an exchange: a topic that was created with {ExchangeSettings.TypeKey}.";
         if (ExchangeSettings.Of(this)?.Contradiction() is { } contradiction)
             return contradiction;
         return (RemoteStorageEnable ? ContradictionOfTiering() : null)
@@ -130,9 +130,9 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
         if (!node.RemoteLogStorageSystemEnable)
             return "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.";
         if (HasPolicy("compact"))
-            return "A compacted topic cannot have remote.storage.enable, because segments in the bucket never change.";
+            return "A compacted topic cannot have remote.storage.enable, because remote segments are immutable.";
         if (overrides.ContainsKey(ExchangeSettings.TypeKey))
-            return "An exchange cannot have remote.storage.enable, because it needs its pending messages on disk.";
+            return "An exchange cannot have remote.storage.enable, because it requires its pending messages on disk.";
         return FaultOfLocal("retention.ms", RetentionMs, LocalRetentionMs, "remote.copy.lag.ms", RemoteCopyLagMs)
             ?? FaultOfLocal("retention.bytes", RetentionBytes, LocalRetentionBytes, "remote.copy.lag.bytes", RemoteCopyLagBytes);
     }
@@ -140,7 +140,8 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     private string? FaultOfLocal(string key, long whole, long local, string lagKey, long lag)
     {
         if (RemoteLogCopyDisable && local != -2 && local != whole)
-            return $"With remote.log.copy.disable no segment leaves the disk early, so local.{key} ({local}) must be -2 or equal {key}.";
+            return $"With remote.log.copy.disable local segments are never deleted early, so local.{key} ({local}) must be -2 or equal "
+                + $"{key}.";
         if (whole >= 0 && (local == -1 || local > whole))
             return $"local.{key} ({local}) must not be more than {key} ({whole}).";
         var inForce = local == -2 ? whole : local;

@@ -47,7 +47,7 @@ internal static class AclAlteration
                     new()
                     {
                         ErrorCode = ErrorCode.InvalidRequest,
-                        ErrorMessage = filter.HasUnknown ? "The filter has an unknown part." : TooMany,
+                        ErrorMessage = filter.HasUnknown ? "The filter has an unknown field value." : TooMany,
                     }
                 );
                 continue;
@@ -64,19 +64,19 @@ internal static class AclAlteration
     public static MetadataDecision<RpcResult<EmptyMessage>> AlterCatalog(MetadataImage image, AlterAmqpCatalogRequest request) =>
         image.IsFinalizedAt(ReleaseLevel.V011)
             ? new(new EmptyMessage(), [.. request.Records.Select(MetadataRecordCodec.Read).OfType<NoOpRecord>()])
-            : new(new Fault(ErrorCode.UnsupportedVersion, "The upgrade of the cluster is not finalized."), []);
+            : new(new Fault(ErrorCode.UnsupportedVersion, "The cluster upgrade is not finalized. Run: logctl cluster finalize"), []);
 
     private static string? FaultOf(Acl acl) =>
         acl switch
         {
-            _ when AclFilter.Exactly(acl).HasUnknown => "The ACL has an unknown part.",
+            _ when AclFilter.Exactly(acl).HasUnknown => "The ACL has an unknown field value.",
             { Type: ResourceType.Any }
             or { Pattern: PatternType.Any or PatternType.Match }
             or { Operation: AclOperation.Any }
             or { Permission: PermissionType.Any } => "ANY and MATCH are for filters only.",
             { Type: ResourceType.Cluster } when acl.Name != Resource.Cluster.Name =>
-                $"The name of the cluster must be {Resource.Cluster.Name}.",
-            { Name: "" } => "The name of the resource is empty.",
+                $"The cluster resource name must be {Resource.Cluster.Name}.",
+            { Name: "" } => "The resource name is empty.",
             _ when acl.Host.Contains('/') && AclSet.NetworkOf(acl.Host) is null =>
                 $"The host {Excerpt.Of(acl.Host)} is not a CIDR range such as 10.0.0.0/8.",
             _ when Principal.TryParse(acl.Principal) is null =>

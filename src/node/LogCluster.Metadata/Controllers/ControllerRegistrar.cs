@@ -50,7 +50,7 @@ internal static class ControllerRegistrar
     {
         var fault = image.Require(MetadataVersions.ControllerRemoval, "Unregistering a controller");
         if (request.ControllerId == self.Value)
-            fault ??= new(ErrorCode.InvalidRequest, $"Controller {self} is the active one: stop it first.");
+            fault ??= new(ErrorCode.InvalidRequest, $"Controller {self} is the active controller: stop it first.");
         if (!image.Controllers.ContainsKey(new NodeId(request.ControllerId)))
             fault ??= new(ErrorCode.ControllerIdNotRegistered, $"Controller ID {request.ControllerId} is not currently registered.");
         return fault is null

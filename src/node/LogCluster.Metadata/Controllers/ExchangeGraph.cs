@@ -24,7 +24,9 @@ internal sealed class ExchangeGraph(MetadataImage image)
         var isExchange = values.ContainsKey(ExchangeSettings.TypeKey);
         if (image.FindTopic(topic) is not null && isExchange != image.IsExchange(topic))
             return Invalid(
-                isExchange ? "Only a new topic can become an exchange." : "An exchange stays one, or its pending messages would be lost."
+                isExchange
+                    ? "Only a new topic can become an exchange."
+                    : "An exchange cannot become an ordinary topic, because its pending messages would be lost."
             );
         if (!isExchange)
             return null;

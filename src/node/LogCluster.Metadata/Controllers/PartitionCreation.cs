@@ -51,11 +51,11 @@ internal sealed class PartitionCreation(ControllerState state, Random random, Mu
         }
 
         if (QueueResources.QueueIdOf(ConfigResource.Topic(topic.Name), _image) is not null)
-            return new Fault(ErrorCode.InvalidPartitions, "The topic of an AMQP queue has one partition, which keeps its order.");
+            return new Fault(ErrorCode.InvalidPartitions, "The topic of an AMQP queue has one partition, to preserve message order.");
         if (state.Image.IsExchange(topic.Name))
             return new Fault(
                 ErrorCode.InvalidPartitions,
-                "An exchange keeps its partitions, or a cancellation would no longer meet its message."
+                "The partition count of an exchange cannot change, because cancellations would no longer reach their messages."
             );
         if (SystemTopic.Find(topic.Name, _image) is { } system)
             return system.RepartitionFault;

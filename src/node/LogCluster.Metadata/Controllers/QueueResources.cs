@@ -68,7 +68,7 @@ public static class QueueResources
             && values.GetValueOrDefault(RetentionBytesKey)?.Trim() is not (null or "-1")
             && HasQueues(image)
         )
-            return Invalid($"The durable queues of AMQP need {resource.Name}, and would repeat their messages with {RetentionBytesKey}.");
+            return Invalid($"Durable AMQP queues require {resource.Name}, and would redeliver their messages with {RetentionBytesKey}.");
         if (QueueIdIn(old) is not { } id)
             return FaultOfCreation(values);
         if (QueueIdIn(values) is null && namesRemovals && image.IsHeld(resource.Name))
@@ -81,8 +81,8 @@ public static class QueueResources
             return null;
         if (TopicConfigs.IsTiered(old) && !TopicConfigs.IsTiered(values))
             return Invalid(
-                $"{resource.Name} belongs to an AMQP queue, which would lose its messages in the bucket without remote.storage.enable. "
-                    + "To keep new ones on disk, set remote.log.copy.disable=true."
+                $"{resource.Name} belongs to an AMQP queue, which would lose its messages in tiered storage without "
+                    + "remote.storage.enable. To keep new ones on disk, set remote.log.copy.disable=true."
             );
         // The retention of an exchange spares its pending messages.
         var required = RequiredSettings.Where(setting => setting.Key != RetentionKey || !image.IsExchange(resource.Name));

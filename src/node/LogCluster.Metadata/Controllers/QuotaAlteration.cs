@@ -38,7 +38,7 @@ public static class QuotaAlteration
         {
             var (entity, entry) = (entries.Key.Entity, entries.First());
             var fault = entries.Key.Fault
-                ?? (entries.Skip(1).Any() ? "The request names this entity twice." : FaultOfChanges(entity, entry.Ops));
+                ?? (entries.Skip(1).Any() ? "The request lists this entity twice." : FaultOfChanges(entity, entry.Ops));
             response.Entries.Add(ResultOf(entry, fault is null ? null : new(ErrorCode.InvalidRequest, fault)));
             if (fault is not null || request.ValidateOnly)
                 continue;
@@ -63,15 +63,15 @@ public static class QuotaAlteration
         return EntityOf(entry) switch
         {
             (null, null, null) => "Invalid empty client quota entity",
-            (null, null, { Length: > 0 } ip) when !IPAddress.IsValid(ip) => $"{Excerpt.Of(ip)} is not a numeric address.",
+            (null, null, { Length: > 0 } ip) when !IPAddress.IsValid(ip) => $"{Excerpt.Of(ip)} is not an IP address.",
             (null, null, _) or (_, _, null) => null,
-            _ => "A quota for an address cannot name a user or a client id.",
+            _ => "An IP quota cannot specify a user or a client id.",
         };
     }
 
     private static string? FaultOfChanges(QuotaEntity entity, List<AlterClientQuotasRequest.OpData> changes) =>
         changes.DistinctBy(change => change.Key, StringComparer.Ordinal).Count() < changes.Count
-            ? "The request names a key of this entity twice."
+            ? "The request lists a key of this entity twice."
             : changes
                 .Where(change => !change.Remove)
                 .Select(change => FaultOfRate(entity, change.Key, change.Value))

@@ -72,7 +72,7 @@ internal sealed class RequestedElections(ControllerState state)
         if (type != Preferred && partition.IsInDoubt && state.LogEnds?.Covers(partition, _view) != true)
             return new Fault(
                 ErrorCode.EligibleLeadersNotAvailable,
-                "The replicas have not yet said where their logs end. Try again in a few seconds."
+                "The replicas have not reported their log end offsets yet. Retry in a few seconds."
             );
         var election = type == Preferred ? Election.Preferred : Election.UncleanByOperator;
         var reported = type == Preferred ? null : state.LogEnds?.Of(new TopicIdPartition(topic.Id, index), _view);

@@ -67,11 +67,11 @@ internal static class ScramAlteration
                 { Iterations: > ScramCredential.IterationsMax } => Unacceptable("Too many iterations"),
                 { SaltedPassword.IsEmpty: true } => Unacceptable("The salted password must not be empty"),
                 { RabbitHash.IsEmpty: false } when image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel => Unacceptable(
-                    "A hash of RabbitMQ needs a cluster whose upgrade is finalized"
+                    "A RabbitMQ password hash requires a finalized cluster upgrade"
                 ),
                 { RequiresSameHash: true }
                     when !wanted.RabbitHash.Span.SequenceEqual(image.Credentials.Find(wanted.Name, mechanism!)?.RabbitHash) => Unacceptable(
-                    "The password has changed meanwhile"
+                    "The password was changed concurrently"
                 ),
                 _ => null,
             };

@@ -104,7 +104,8 @@ public sealed class SystemTopic
             FindDependent = (name, image) =>
                 image.FindTopic(name) is { Partitions.Count: > 1 }
                     ? null
-                    : $"The schema registry needs {name}, or it would reuse ids. Remove {RegistryCall.ListenerKey} from all brokers first.",
+                    : $"The schema registry requires {name}, or it would reuse ids. Remove {RegistryCall.ListenerKey} from all "
+                        + "brokers first.",
         };
 
     public static IReadOnlyList<SystemTopic> All => Table;
@@ -229,7 +230,7 @@ public sealed class SystemTopic
             : null;
 
     private static string? FindQueues(string name, MetadataImage image) =>
-        QueueResources.HasQueues(image) ? $"The durable queues of AMQP need {name}. Delete them first." : null;
+        QueueResources.HasQueues(image) ? $"Durable AMQP queues require {name}. Delete them first." : null;
 
     /// <summary>Finds a row without allocating, because each produced batch is checked.</summary>
     private static SystemTopic? RowOf(string? name)

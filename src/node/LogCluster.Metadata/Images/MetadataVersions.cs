@@ -43,5 +43,5 @@ public static class MetadataVersions
     public static Fault? Require(this MetadataImage image, short level, string ability) =>
         image.MetadataVersion >= level
             ? null
-            : new(ErrorCode.UnsupportedVersion, $"{ability} needs {FeatureName} {NameOf(level)}. Raise it: logctl cluster finalize.");
+            : new(ErrorCode.UnsupportedVersion, $"{ability} requires {FeatureName} {NameOf(level)}. Raise it: logctl cluster finalize.");
 }

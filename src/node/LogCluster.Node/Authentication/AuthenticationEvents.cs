@@ -17,28 +17,28 @@ internal static partial class AuthenticationEvents
     [LoggerMessage(
         EventId = EventIds.ListenersOpen,
         Level = LogLevel.Warning,
-        Message = "Every client gets in without a login on {Listeners}; see logctl security init"
+        Message = "Clients can connect without authentication on {Listeners}; see logctl security init"
     )]
     public static partial void LogListenersOpen(this ILogger logger, string listeners);
 
     [LoggerMessage(
         EventId = EventIds.CertificatesReloaded,
         Level = LogLevel.Information,
-        Message = "The listener {Listener} uses its changed certificates for new connections"
+        Message = "The listener {Listener} reloaded its certificates for new connections"
     )]
     public static partial void LogCertificatesReloaded(this ILogger logger, string listener);
 
     [LoggerMessage(
         EventId = EventIds.CertificatesKept,
         Level = LogLevel.Warning,
-        Message = "The listener {Listener} keeps its former certificates: {Reason}"
+        Message = "The listener {Listener} could not reload its certificates, and keeps the previous ones: {Reason}"
     )]
     public static partial void LogCertificatesKept(this ILogger logger, string listener, string reason);
 
     [LoggerMessage(
         EventId = EventIds.CertificateExpired,
         Level = LogLevel.Warning,
-        Message = "The certificate of the listener {Listener} expired {Duration} ago, so clients will refuse it"
+        Message = "The certificate of the listener {Listener} expired {Duration} ago, so clients will reject it"
     )]
     public static partial void LogCertificateExpired(this ILogger logger, string listener, Duration duration);
 }

@@ -29,8 +29,8 @@ public static partial class InitialUsers
         if (records.Count == entries.Count && entries.Sum(entry => entry.Length) == text.Length)
             return records;
         throw new BrokerConfigurationException(
-            $"{source} needs SCRAM-SHA-256=[name=NAME,password=PASSWORD] or the same with SCRAM-SHA-512; "
-                + "it may have iterations from 4096 to 16384, and salt and saltedpassword in Base64 instead of the password."
+            $"{source} requires SCRAM-SHA-256=[name=NAME,password=PASSWORD] or the same with SCRAM-SHA-512; it may have iterations "
+                + "from 4096 to 16384, and salt and saltedpassword in Base64 instead of the password."
         );
     }
 

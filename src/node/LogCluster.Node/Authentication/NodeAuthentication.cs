@@ -57,13 +57,13 @@ public sealed class NodeAuthentication
         _failures = meter?.CreateCounter<long>(
             "logcluster.login.failures",
             null,
-            "TLS handshakes and logins that this node refused, by listener."
+            "Failed TLS handshakes and authentication attempts, by listener."
         );
         meter?.CreateObservableGauge(
             "logcluster.certificate.expiration.timestamp",
             ObserveExpiries,
             "s",
-            "When the certificate of a listener expires, since 1970."
+            "Expiry time of a listener's certificate, as a Unix timestamp."
         );
     }
 

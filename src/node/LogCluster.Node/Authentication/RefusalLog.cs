@@ -40,7 +40,7 @@ internal sealed partial class RefusalLog(ILogger logger, TimeProvider time)
     [LoggerMessage(
         EventId = EventIds.ManyRefusals,
         Level = LogLevel.Warning,
-        Message = "Left out of the last minute: {Count} more refused logins of {Remote}"
+        Message = "Suppressed in the last minute: {Count} more authentication failures from {Remote}"
     )]
     private static partial void LogManyRefusals(ILogger logger, long count, string remote);
 }

@@ -56,7 +56,7 @@ public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<
     [LoggerMessage(
         EventId = EventIds.ManyDenials,
         Level = LogLevel.Information,
-        Message = "Left out of the last minute: {Count} more denials of {Principal}"
+        Message = "Suppressed in the last minute: {Count} more denials of {Principal}"
     )]
     private static partial void LogManyDenials(ILogger logger, long count, string principal);
 }

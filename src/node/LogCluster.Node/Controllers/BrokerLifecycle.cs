@@ -274,7 +274,7 @@ public sealed partial class BrokerLifecycle(
     [LoggerMessage(
         EventId = EventIds.RegistrationRejected,
         Level = LogLevel.Warning,
-        Message = "The controller does not register this broker yet: {Reason}"
+        Message = "The controller has not registered this broker yet: {Reason}"
     )]
     private partial void LogRegistrationRejected(ErrorCode reason);
 

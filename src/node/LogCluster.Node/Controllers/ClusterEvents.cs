@@ -138,11 +138,11 @@ internal sealed partial class ClusterEvents(
         reason switch
         {
             FencingReason.Silent => "it sent no heartbeat within broker.session.timeout.ms",
-            FencingReason.Disconnected => "its connection broke and it did not come back",
+            FencingReason.Disconnected => "its connection broke and it did not reconnect",
             FencingReason.Stopping => "it is stopping",
-            FencingReason.Requested => "it asked for it",
+            FencingReason.Requested => "it requested fencing",
             FencingReason.WithoutDirectories => "all its log directories are offline",
-            _ => "an earlier controller decided it",
+            _ => "a previous controller fenced it",
         };
 
     /// <summary>What the controller had decided at some moment of its leadership, all of it committed.</summary>

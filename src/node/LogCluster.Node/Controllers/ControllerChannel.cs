@@ -72,7 +72,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
         var answer = TResponse.Read(ref reader, call.Version);
         if (reader.Failed)
             throw new LeaderUnavailableException(
-                $"Controller {controller} answered {TRequest.Key} with a malformed message: {reader.Error}."
+                $"Controller {controller} responded to {TRequest.Key} with a malformed message: {reader.Error}."
             );
         return FromActive(controller, answer, errorOf(answer));
     }

@@ -357,7 +357,7 @@ public sealed class ControllerClient(
             if (_isDisposed)
                 throw new LeaderUnavailableException("This node is stopping.");
             if (time.GetElapsedTime(started) >= timeout)
-                throw new LeaderUnavailableException($"No controller answered within {timeout.TotalMilliseconds} ms.");
+                throw new LeaderUnavailableException($"No controller responded within {timeout.TotalMilliseconds} ms.");
             if (await raft.LeadershipChanges.WaitAsync(changes, Backoff) == WaitOutcome.Closed)
                 throw new LeaderUnavailableException("This node is stopping.");
         }

@@ -165,8 +165,8 @@ public sealed partial class MetadataQuorum : IDisposable
         {
             quorum.Dispose();
             throw new InvalidDataException(
-                $"{directory.Path} has no metadata log, but the log of {orphan.Partition} is there. "
-                    + $"Restore {LogDirectory.MetadataTopic}-0 from a backup: without it the node would know of no topic."
+                $"{directory.Path} has no metadata log, but the log of {orphan.Partition} is there. Restore "
+                    + $"{LogDirectory.MetadataTopic}-0 from a backup: without it the node would lose all topic metadata."
             );
         }
 
@@ -180,8 +180,8 @@ public sealed partial class MetadataQuorum : IDisposable
 
         quorum.Dispose();
         throw new InvalidDataException(
-            $"The metadata log in {log.Directory} has lost records: it ends at offset {log.LogEndOffset}. Restore the directory from "
-                + "a backup. If this is the only controller, deleting its log-end file lets it go on without them."
+            $"The metadata log in {log.Directory} has lost records: it ends at offset {log.LogEndOffset}. Restore the directory "
+                + "from a backup. If this is the only controller, deleting its log-end file lets it continue without them."
         );
     }
 
@@ -243,8 +243,8 @@ public sealed partial class MetadataQuorum : IDisposable
         if (_settings.Quorum.IsAlone && !Raft.IsLeader)
         {
             throw new InvalidDataException(
-                $"Node {Raft.Self.Id} is not the only voter of the metadata log; "
-                    + "controller.quorum.voters or controller.quorum.bootstrap.servers must say where the others are."
+                $"Node {Raft.Self.Id} is not the only voter of the metadata log; controller.quorum.voters or "
+                    + "controller.quorum.bootstrap.servers must list the other voters."
             );
         }
 
@@ -397,15 +397,11 @@ public sealed partial class MetadataQuorum : IDisposable
         EventId = EventIds.MetadataRecordsLost,
         Level = LogLevel.Warning,
         Message = "The metadata log in {Directory} has lost records: it ends at offset {Offset}. It is copied again from the other "
-            + "controllers, and until then this one cannot lead. If they are lost for good, delete its log-end file."
+            + "controllers, and until then this one cannot lead. If they are lost permanently, delete its log-end file."
     )]
     private partial void LogMetadataRecordsLost(string directory, long offset);
 
-    [LoggerMessage(
-        EventId = EventIds.SnapshotFailed,
-        Level = LogLevel.Warning,
-        Message = "No snapshot of the metadata could be written: {Reason}"
-    )]
+    [LoggerMessage(EventId = EventIds.SnapshotFailed, Level = LogLevel.Warning, Message = "Could not write a metadata snapshot: {Reason}")]
     private partial void LogSnapshotFailed(string reason);
 }
 

@@ -103,14 +103,14 @@ internal sealed partial class QuorumEvents(
         else
             LogNoActiveController(
                 new Duration(elapsed),
-                missing.Length == 0 ? "all controllers respond" : $"controllers without a response: {missing}"
+                missing.Length == 0 ? "all controllers respond" : $"unresponsive controllers: {missing}"
             );
     }
 
     [LoggerMessage(
         EventId = EventIds.ControllerElected,
         Level = LogLevel.Information,
-        Message = "Controller {Controller} was elected and is the active one in epoch {Epoch}"
+        Message = "Controller {Controller} was elected and is the active controller in epoch {Epoch}"
     )]
     private partial void LogControllerElected(NodeId controller, LeaderEpoch epoch);
 
@@ -124,7 +124,7 @@ internal sealed partial class QuorumEvents(
     [LoggerMessage(
         EventId = EventIds.ControllerFollowed,
         Level = LogLevel.Information,
-        Message = "Controller {Controller} is the active one in epoch {Epoch}; this node follows it"
+        Message = "Controller {Controller} is the active controller in epoch {Epoch}; this node follows it"
     )]
     private partial void LogControllerFollowed(NodeId controller, LeaderEpoch epoch);
 

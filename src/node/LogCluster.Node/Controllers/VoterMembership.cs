@@ -182,8 +182,8 @@ internal sealed partial class VoterMembership(
         _staysObserver = true;
         fail(
             new InvalidDataException(
-                $"Another machine runs as a voter with node.id={other.Id} and the directory {other.DirectoryId}. "
-                    + "Give this node an id of its own, or stop that machine first."
+                $"Another machine runs as a voter with node.id={other.Id} and the directory {other.DirectoryId}. Give this node a "
+                    + "unique id, or stop that machine first."
             )
         );
     }
@@ -198,7 +198,7 @@ internal sealed partial class VoterMembership(
     [LoggerMessage(
         EventId = EventIds.StaysObserver,
         Level = LogLevel.Warning,
-        Message = "This controller was removed from the voters, and does not ask to join them again until its next start"
+        Message = "This controller was removed from the voters, and will not rejoin until it restarts"
     )]
     private static partial void LogStaysObserver(ILogger logger);
 

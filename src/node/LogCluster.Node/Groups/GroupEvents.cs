@@ -27,7 +27,7 @@ public static partial class GroupEvents
     private static string ReasonOf(in GroupRebalance rebalance) =>
         rebalance.Missing.Count == 0
             ? Excerpt.Of(rebalance.Reason.Text)
-            : $"{Excerpt.Of(rebalance.Reason.Text)}; it waited for {NamesOf(rebalance.Missing)}, which did not join again";
+            : $"{Excerpt.Of(rebalance.Reason.Text)}; it waited for {NamesOf(rebalance.Missing)}, which did not rejoin";
 
     public static void Report(this ILogger logger, GroupWait wait)
     {
@@ -49,7 +49,7 @@ public static partial class GroupEvents
     [LoggerMessage(
         EventId = EventIds.GroupWaiting,
         Level = LogLevel.Warning,
-        Message = "Group {Group} has been rebalancing for {Duration}, because these members have not joined again: {Missing}"
+        Message = "Group {Group} has been rebalancing for {Duration}, because these members have not rejoined: {Missing}"
     )]
     private static partial void LogGroupWaiting(ILogger logger, string group, Duration duration, string missing);
 
@@ -70,7 +70,7 @@ public static partial class GroupEvents
     [LoggerMessage(
         EventId = EventIds.OffsetsTopicMissing,
         Level = LogLevel.Warning,
-        Message = "Consumer groups have to wait, because __consumer_offsets cannot be created yet: {Reason}"
+        Message = "Consumer groups are unavailable, because __consumer_offsets cannot be created yet: {Reason}"
     )]
     public static partial void LogOffsetsTopicMissing(this ILogger logger, string reason);
 
@@ -91,7 +91,7 @@ public static partial class GroupEvents
     [LoggerMessage(
         EventId = EventIds.ShareTopicMissing,
         Level = LogLevel.Warning,
-        Message = "Share groups have to wait, because __share_group_state cannot be created yet: {Reason}"
+        Message = "Share groups are unavailable, because __share_group_state cannot be created yet: {Reason}"
     )]
     public static partial void LogShareTopicMissing(this ILogger logger, string reason);
 }

@@ -63,7 +63,7 @@ public sealed class LogLevels
             if (parts is not [var area, var level] || !Exists(area) || !levels.TrySet(area, level))
             {
                 throw new BrokerConfigurationException(
-                    $"logcluster.log.levels has {Excerpt.Of(entry)}, but needs AREA:LEVEL with an area of "
+                    $"logcluster.log.levels has {Excerpt.Of(entry)}, but requires AREA:LEVEL with an area of "
                         + $"{string.Join(", ", Areas.Select(NameOf))} and a level of {string.Join(", ", ValidLevels).ToLowerInvariant()}."
                 );
             }

@@ -16,7 +16,7 @@ public static partial class NodeEvents
     [LoggerMessage(
         EventId = EventIds.StopDelayed,
         Level = LogLevel.Information,
-        Message = "Node {Node} will stop, and waits until the others can do without it. {Reason}"
+        Message = "Node {Node} will stop, and is waiting until it is safe to do so. {Reason}"
     )]
     public static partial void LogStopDelayed(this ILogger logger, NodeId node, string reason);
 
@@ -33,7 +33,7 @@ public static partial class NodeEvents
     [LoggerMessage(EventId = EventIds.NodeStopped, Level = LogLevel.Information, Message = "Node {Node} stopped cleanly after {Duration}")]
     public static partial void LogNodeStopped(this ILogger logger, NodeId node, Duration duration);
 
-    [LoggerMessage(EventId = EventIds.NodeFailed, Level = LogLevel.Critical, Message = "Node {Node} cannot go on: {Reason}")]
+    [LoggerMessage(EventId = EventIds.NodeFailed, Level = LogLevel.Critical, Message = "Node {Node} cannot continue: {Reason}")]
     public static partial void LogNodeFailed(this ILogger logger, Exception exception, NodeId node, string reason);
 
     [LoggerMessage(

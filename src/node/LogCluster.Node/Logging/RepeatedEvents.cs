@@ -72,7 +72,7 @@ internal sealed partial class RepeatedEvents(ILogger output, TimeProvider time)
     [LoggerMessage(
         EventId = EventIds.EventsLeftOut,
         Level = LogLevel.Information,
-        Message = "Left out of the last {Duration}: {Count} more events {LeftOut}"
+        Message = "Suppressed in the last {Duration}: {Count} more events {LeftOut}"
     )]
     private static partial void LogEventsLeftOut(ILogger logger, Duration duration, int count, string leftOut);
 }

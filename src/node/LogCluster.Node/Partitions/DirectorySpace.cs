@@ -101,7 +101,7 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
     [LoggerMessage(
         EventId = EventIds.DirectoryFull,
         Level = LogLevel.Error,
-        Message = "The disk of {Directory} is full: its partitions take no more records, and other replicas lead them where there are any"
+        Message = "The disk of {Directory} is full: its partitions reject writes, and fail over to other replicas, if any"
     )]
     private partial void LogDirectoryFull(string directory);
 

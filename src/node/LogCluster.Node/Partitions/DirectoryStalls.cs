@@ -22,7 +22,7 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
 
     /// <summary>A sentence for each directory whose disk does not answer. From any thread.</summary>
     public IEnumerable<string> Reasons =>
-        _stalled.Select(path => $"The disk of {path} has not answered for {new Duration(limit)} (log.dir.failure.timeout.ms).");
+        _stalled.Select(path => $"The disk of {path} has not responded for {new Duration(limit)} (log.dir.failure.timeout.ms).");
 
     /// <summary>Runs until <see cref="Stop"/>.</summary>
     /// <param name="looked">Called after each look, with whether a disk is stalled. It must not wait for a disk.</param>
@@ -49,11 +49,11 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
     [LoggerMessage(
         EventId = EventIds.DirectoryStalled,
         Level = LogLevel.Error,
-        Message = "The disk of {Directory} has not answered for {Duration} (log.dir.failure.timeout.ms). "
-            + "Other nodes, where there are any, take over until it does"
+        Message = "The disk of {Directory} has not responded for {Duration} (log.dir.failure.timeout.ms). "
+            + "Other nodes, if any, take over until it does"
     )]
     private partial void LogDirectoryStalled(string directory, Duration duration);
 
-    [LoggerMessage(EventId = EventIds.DirectoryAnswers, Level = LogLevel.Information, Message = "The disk of {Directory} answers again")]
+    [LoggerMessage(EventId = EventIds.DirectoryAnswers, Level = LogLevel.Information, Message = "The disk of {Directory} responds again")]
     private partial void LogDirectoryAnswers(string directory);
 }

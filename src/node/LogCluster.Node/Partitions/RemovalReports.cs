@@ -14,8 +14,8 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
     private readonly Counter<long>? _removals = meter?.CreateCounter<long>(
         "logcluster.log.removals",
         null,
-        "Times that a replica removed records: by time, size, request, leader or compaction, because the node was done with them, "
-            + "or to free space from the finished messages of a queue."
+        "Record removals by cause: "
+            + "time, size, request, leader, compaction, internal cleanup, or freeing disk space from acknowledged queue messages."
     );
 
     /// <summary>Reports what the partition has removed since the last call.</summary>
@@ -51,8 +51,8 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
     [LoggerMessage(
         EventId = EventIds.FinishedRemovedEarly,
         Level = LogLevel.Warning,
-        Message = "The disk is short of space, so the finished messages of {Partition} from offset {Offset} to {LastOffset} were removed "
-            + "before amqp.keep.ms. Kafka's clients can no longer read them"
+        Message = "Disk space is low, so the acknowledged messages of {Partition} from offset {Offset} to {LastOffset} were removed "
+            + "before amqp.keep.ms. Kafka clients can no longer read them"
     )]
     private partial void LogFinishedRemovedEarly(TopicPartition partition, long offset, long lastOffset);
 }

@@ -222,7 +222,7 @@ internal sealed class ClusterIdCheck(string clusterId, int controllerCount, Acti
 
     public static InvalidDataException Rejection(string clusterId) =>
         new(
-            $"This node's log directories belong to cluster {clusterId}, but its controllers belong to another. "
-                + "Correct the addresses of the controllers, or give this node the directories of their cluster."
+            $"This node's log directories belong to cluster {clusterId}, but its controllers belong to another. Correct the "
+                + "controller addresses, or give this node the directories of their cluster."
         );
 }

@@ -41,7 +41,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
                 () => raft.TryAddVoter(voter),
                 timeout,
                 request.AckWhenCommitted,
-                $"Voter {voter.Key} has not caught up, or another change is under way."
+                $"Voter {voter.Key} has not caught up, or another change is in progress."
             );
         }
 
@@ -57,7 +57,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
                 () => raft.TryRemoveVoter(key),
                 DefaultTimeout,
                 waitsForCommit: true,
-                "Another change of the voters is under way."
+                "Another voter change is in progress."
             );
         return new RemoveRaftVoterResponse { ErrorCode = fault?.Code ?? ErrorCode.None, ErrorMessage = fault?.Message };
     }
@@ -77,7 +77,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
                 () => raft.TryUpdateVoter(voter),
                 DefaultTimeout,
                 waitsForCommit: false,
-                "Another change of the voters is under way."
+                "Another voter change is in progress."
             );
         return new UpdateRaftVoterResponse
         {
@@ -92,7 +92,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
     {
         if (!wire.IsOurs(cluster))
             return new Fault(ErrorCode.InconsistentClusterId, "The request is for another cluster.");
-        return voter < 0 ? new Fault(ErrorCode.InvalidRequest, $"A voter's id is not {voter}.") : null;
+        return voter < 0 ? new Fault(ErrorCode.InvalidRequest, $"{voter} is not a valid voter id.") : null;
     }
 
     /// <summary>Under kraft.version 0 the configuration of each node names the voters.</summary>
@@ -100,7 +100,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
         raft.Voters.KRaftVersion == 0
             ? new Fault(
                 ErrorCode.UnsupportedVersion,
-                "The voters of this cluster are those of controller.quorum.voters; kraft.version 1 is needed to change them."
+                "This cluster has static voters (controller.quorum.voters); changing them requires kraft.version 1."
             )
             : null;
 
@@ -112,7 +112,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
 
     /// <summary>Raises kraft.version to 1, which moves the voters into the log. Completes when that is committed.</summary>
     public Task<Fault?> UpgradeAsync() =>
-        ChangeAsync(() => raft.TryUpgradeVoters(self), DefaultTimeout, waitsForCommit: true, "A change of the voters is under way.");
+        ChangeAsync(() => raft.TryUpgradeVoters(self), DefaultTimeout, waitsForCommit: true, "A voter change is in progress.");
 
     private static string DescribeUpgrade =>
         $"Invalid upgrade of {FeatureLevels.KRaftVersionName} to KRAFT_VERSION_{FeatureLevels.KRaftVersionMax} because not all of the "
@@ -149,7 +149,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
     private static string Describe(ErrorCode error) =>
         error switch
         {
-            ErrorCode.DuplicateVoter => "The node is a voter already.",
+            ErrorCode.DuplicateVoter => "The node is already a voter.",
             ErrorCode.VoterNotFound => "There is no such voter, or it is the last one.",
             ErrorCode.InvalidUpdateVersion => DescribeUpgrade,
             _ => "This node does not lead the metadata quorum.",

@@ -14,10 +14,10 @@ public sealed class QuotaMetrics
     public QuotaMetrics(Meter meter)
     {
         _throttles = meter.CreateCounter<long>("logcluster.quota.throttles", null, "Requests and new connections that exceeded a quota.");
-        _time = meter.CreateCounter<double>("logcluster.quota.throttle.time", "s", "The sum of the pauses that quotas imposed on clients.");
+        _time = meter.CreateCounter<double>("logcluster.quota.throttle.time", "s", "Total time for which quotas throttled clients.");
         foreach (var key in QuotaKeys.All)
             Throttled(key, pauseMs: 0, count: 0);
-        Refusals = meter.CreateCounter<long>("logcluster.quota.refusals", null, "New things that the limit of a tenant has refused.");
+        Refusals = meter.CreateCounter<long>("logcluster.quota.refusals", null, "Resource creations that a tenant limit rejected.");
         foreach (var key in LimitKeys.All)
             Refusals.Add(0, new KeyValuePair<string, object?>("quota", key));
     }

@@ -31,8 +31,8 @@ public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partiti
     [LoggerMessage(
         EventId = EventIds.HeadroomReached,
         Level = LogLevel.Warning,
-        Message = "The publishers of {Partition} wait, because the rest of the disk of {Directory} "
-            + "is kept for small messages and for forwarding"
+        Message = "The publishers of {Partition} are blocked, because the remaining disk space in {Directory} is reserved for small "
+            + "messages and forwarding"
     )]
     private static partial void LogHeadroomReached(ILogger logger, TopicPartition partition, string directory);
 }

@@ -54,7 +54,10 @@ internal sealed class ProducedTransaction
             if (call.TransactionalId is null)
                 found.Refusal = ProduceResult.Refused(ErrorCode.TransactionalIdAuthorizationFailed);
             else if (producer != found._producer)
-                found.Refusal = ProduceResult.Refused(ErrorCode.InvalidProducerIdMapping, "A request has batches of one transaction only.");
+                found.Refusal = ProduceResult.Refused(
+                    ErrorCode.InvalidProducerIdMapping,
+                    "All batches in a request must belong to the same transaction."
+                );
             else if (
                 partitions.Find(batch.Topic, batch.Partition) is { } partition
                 && !SystemTopic.IsInternalName(partition.TopicPartition.Topic)

@@ -30,12 +30,12 @@ public sealed class RecordMetrics(Meter meter, TopicLabels topics)
     private readonly UpDownCounter<long> _producesWaiting = meter.CreateUpDownCounter<long>(
         "logcluster.produces.waiting",
         null,
-        "Requests that wait for replicas."
+        "Produce requests that are waiting for replication."
     );
     private readonly UpDownCounter<long> _fetchesWaiting = meter.CreateUpDownCounter<long>(
         "logcluster.fetches.waiting",
         null,
-        "Requests that wait for more bytes."
+        "Fetch requests that are waiting for more data."
     );
 
     public void Produced(string topic, int bytes, ErrorCode error) => Count(_produced, _produceErrors, topic, bytes, error);

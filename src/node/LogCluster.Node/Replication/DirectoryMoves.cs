@@ -162,7 +162,7 @@ public sealed partial class DirectoryMoves(
     [LoggerMessage(
         EventId = EventIds.ReplicaMoveFailed,
         Level = LogLevel.Error,
-        Message = "The log of {Partition} stays where it is, because it could not move to the log directory {Directory}: {Reason}"
+        Message = "Could not move the log of {Partition} to the log directory {Directory}: {Reason}"
     )]
     private partial void LogReplicaMoveFailed(TopicPartition partition, string directory, string reason);
 }

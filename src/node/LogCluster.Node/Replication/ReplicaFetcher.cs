@@ -391,7 +391,7 @@ internal sealed partial class ReplicaFetcher(
                 epoch => source.FindEndOfEpochAsync(name, followed.Epoch, epoch)
             );
             if (start is null && isOnlyWay)
-                throw new IOException($"no segment in the bucket ends at or after offset {localStart}");
+                throw new IOException($"no remote segment ends at or after offset {localStart}");
             if (
                 start is not null
                 && partition.Following.StartBehindRemotePart(followed.Epoch, logStart.Value, start).Error == ErrorCode.None
@@ -510,7 +510,7 @@ internal sealed partial class ReplicaFetcher(
     [LoggerMessage(
         EventId = EventIds.LeaderReachable,
         Level = LogLevel.Information,
-        Message = "Fetches from leader {Leader} again after {Duration}"
+        Message = "Resumed fetching from leader {Leader} after {Duration}"
     )]
     private partial void LogLeaderReachable(NodeId leader, Duration duration);
 
@@ -571,21 +571,21 @@ internal sealed partial class ReplicaFetcher(
         EventId = EventIds.LeaderTiered,
         Level = LogLevel.Error,
         Message = "Leader {Leader} has moved {Partition} at offset {Offset} to tiered storage, but this node has no bucket. "
-            + "This replica stays out of the ISR: give the node the bucket of its leader, or move the replica"
+            + "This replica stays out of the ISR: configure the leader's bucket on this node, or reassign the replica"
     )]
     private partial void LogLeaderTiered(NodeId leader, TopicPartition partition, long offset);
 
     [LoggerMessage(
         EventId = EventIds.StartedFromBucket,
         Level = LogLevel.Information,
-        Message = "This replica of {Partition} begins at offset {Offset}, because the bucket has the records before"
+        Message = "This replica of {Partition} begins at offset {Offset}, because earlier records are in tiered storage"
     )]
     private partial void LogStartedFromBucket(TopicPartition partition, long offset);
 
     [LoggerMessage(
         EventId = EventIds.StartFromBucketFailed,
         Level = LogLevel.Warning,
-        Message = "This replica of {Partition} needs the bucket to catch up, and stays out of the ISR for now: {Reason}"
+        Message = "This replica of {Partition} requires tiered storage to catch up, and stays out of the ISR for now: {Reason}"
     )]
     private partial void LogStartFromBucketFailed(TopicPartition partition, string reason);
 }

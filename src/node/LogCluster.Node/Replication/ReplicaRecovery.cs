@@ -289,7 +289,7 @@ internal sealed partial class ReplicaRecovery(
     [LoggerMessage(
         EventId = EventIds.CopyLacksSpace,
         Level = LogLevel.Error,
-        Message = "The log of {Partition} is damaged and has to be copied again as a whole. "
+        Message = "The log of {Partition} is damaged and must be replicated again in full. "
             + "Its replica here stays out of the ISR until a log directory has {Bytes} bytes of free space"
     )]
     private partial void LogCopyLacksSpace(TopicPartition partition, long bytes);
@@ -297,7 +297,7 @@ internal sealed partial class ReplicaRecovery(
     [LoggerMessage(
         EventId = EventIds.DamageRepaired,
         Level = LogLevel.Information,
-        Message = "The log of {Partition} has its damaged records again, from leader {Leader}"
+        Message = "Recovered the damaged records of {Partition} from leader {Leader}"
     )]
     private partial void LogDamageRepaired(TopicPartition partition, NodeId leader);
 

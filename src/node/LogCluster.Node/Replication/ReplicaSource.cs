@@ -114,7 +114,7 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         using var response = await client.SendAsync(Address, request, OffsetForLeaderEpochVersion, settings.Timeout);
         return response.Body.Topics is [{ Partitions: [{ ErrorCode: ErrorCode.None } end] }]
             ? new OffsetAndEpoch(end.EndOffset, new(end.LeaderEpoch))
-            : throw new IOException($"broker {source} no longer leads");
+            : throw new IOException($"broker {source} is no longer the leader");
     }
 
     /// <summary>One of the offsets of <see cref="OffsetQuery"/>; null when that broker no longer leads.</summary>

@@ -21,14 +21,14 @@ public sealed partial class LimitRefusals(ILogger logger, Counter<long>? refusal
     [LoggerMessage(
         EventId = EventIds.GroupMemoryShort,
         Level = LogLevel.Warning,
-        Message = "Refused a request for group {Group}, because its user has used up its share of the memory for groups"
+        Message = "Rejected a request for group {Group}, because its user has exhausted its share of the group memory pool"
     )]
     private static partial void LogGroupMemoryShort(ILogger logger, string group);
 
     [LoggerMessage(
         EventId = EventIds.LimitReached,
         Level = LogLevel.Warning,
-        Message = "Refused a request at the limit of a tenant, which logctl quotas set can raise. {Reason}"
+        Message = "Rejected a request that exceeds a tenant limit; to raise the limit, use logctl quotas set. {Reason}"
     )]
     private static partial void LogLimitReached(ILogger logger, string reason);
 }

@@ -21,7 +21,7 @@ public static class AuthorizerSettings
         var users = config.SuperUsers ?? "";
         return new AccessPolicy(
             AccessPolicy.TryParseUsers(users)
-                ?? throw new BrokerConfigurationException($"super.users is {users}, but needs the form User:alice;User:bob."),
+                ?? throw new BrokerConfigurationException($"super.users is {users}, but requires the form User:alice;User:bob."),
             config.AllowEveryoneIfNoAclFound
         )
         {

@@ -65,7 +65,7 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
         if (Of(config, "segment.format") is { } format && !format.Equals("kafka", StringComparison.OrdinalIgnoreCase))
             return $"LogCluster cannot read segments in the format {format}";
         if (config.RemoteLogMetadataManagerClassName?.EndsWith(".TopicBasedRemoteLogMetadataManager", StringComparison.Ordinal) == false)
-            return $"LogCluster cannot read the list of segments that {config.RemoteLogMetadataManagerClassName} keeps";
+            return $"LogCluster cannot read the remote segment metadata that {config.RemoteLogMetadataManagerClassName} stores";
         if (config.RemoteLogStorageUrl is { Length: > 0 })
             return null;
         if (config.RemoteLogStorageManagerClassName is not { } manager)

@@ -25,9 +25,9 @@ public static class CordonedDirectories
         if (cordoned is [Every])
             return null;
         if (cordoned.Contains(Every, StringComparer.Ordinal))
-            return $"{Key} has {Every} for all log directories, and must not name others beside it.";
+            return $"{Key} has {Every} for all log directories, and must not also list individual directories.";
         return Trimmed(cordoned).Except(LogDirectories(config), StringComparer.Ordinal).FirstOrDefault() is { } unknown
-            ? $"{Key} names {unknown}, which is not among log.dirs."
+            ? $"{Key} lists {unknown}, which is not among log.dirs."
             : null;
     }
 

@@ -29,14 +29,14 @@ public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers?
         var gateways = NamesOf(ListenersKey, config.GatewayListeners, node);
         if (gateways.Contains(node.InterBrokerListener))
             throw new BrokerConfigurationException(
-                $"{ListenersKey} names {node.InterBrokerListener}, on which brokers reach each other. Give the gateway its own listener."
+                $"{ListenersKey} lists {node.InterBrokerListener}, which is the inter-broker listener. Give the gateway its own listener."
             );
         if (gateways.Count > 0 && node.Self.Value == BrokerId)
-            throw new BrokerConfigurationException($"node.id is {BrokerId}, which {ListenersKey} needs for the whole cluster.");
+            throw new BrokerConfigurationException($"node.id is {BrokerId}, which {ListenersKey} reserves for the whole cluster.");
         var proxied = NamesOf(ProxiedKey, config.ProxyProtocolListeners, node);
         var sources = ProxySourcesOf(config);
         if (proxied.Count > 0 != sources.Count > 0)
-            throw new BrokerConfigurationException($"The PROXY protocol needs both {ProxiedKey} and {SourcesKey}.");
+            throw new BrokerConfigurationException($"The PROXY protocol requires both {ProxiedKey} and {SourcesKey}.");
         return new(gateways, proxied.Count > 0 ? new(proxied, sources) : null);
     }
 
@@ -44,12 +44,12 @@ public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers?
     {
         var names = given.Select(name => name.ToUpperInvariant()).ToList();
         return names.Find(name => node.Listeners.All(listener => listener.Name != name)) is { } unknown
-            ? throw new BrokerConfigurationException($"{key} names {unknown}, which is not among the listeners for clients.")
+            ? throw new BrokerConfigurationException($"{key} lists {unknown}, which is not a client listener.")
             : names;
     }
 
     private static IPNetwork NetworkOf(string source) =>
         IPNetwork.TryParse(source, out var network) ? network
         : IPAddress.TryParse(source, out var address) ? new(address, address.GetAddressBytes().Length * 8)
-        : throw new BrokerConfigurationException($"{SourcesKey} has {source}, but needs addresses or networks, such as 10.0.0.0/24.");
+        : throw new BrokerConfigurationException($"{SourcesKey} has {source}, but requires addresses or networks, such as 10.0.0.0/24.");
 }

@@ -32,7 +32,7 @@ public static class HttpListenerAddress
             || port > 65535
         )
         {
-            throw new BrokerConfigurationException($"{key} is {text}, which is no host:port.");
+            throw new BrokerConfigurationException($"{key} is {text}, which is not a valid host:port.");
         }
 
         return new PeerAddress(host, port);

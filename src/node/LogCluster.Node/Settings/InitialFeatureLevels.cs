@@ -22,16 +22,16 @@ public static class InitialFeatureLevels
         foreach (var (name, level) in features.Select(Parse))
         {
             if (!chosen.TryAdd(name, level))
-                throw new BrokerConfigurationException($"--feature names {name} more than once.");
+                throw new BrokerConfigurationException($"--feature specifies {name} more than once.");
             if (FaultOf(name, level, kraftVersion) is { } fault)
-                throw new BrokerConfigurationException($"--feature asks for {name} {level}, but {fault}.");
+                throw new BrokerConfigurationException($"--feature specifies {name} {level}, but {fault}.");
         }
 
         var metadataVersion = chosen.GetValueOrDefault(FeatureLevels.MetadataVersionName, ofRelease);
         foreach (var (name, level) in chosen)
         {
             if (FeatureLevels.UnmetNeedOf(name, level, metadataVersion) is { } need)
-                throw new BrokerConfigurationException($"--feature asks for {name} {level}, which {need}.");
+                throw new BrokerConfigurationException($"--feature specifies {name} {level}, which {need}.");
         }
         return
         [

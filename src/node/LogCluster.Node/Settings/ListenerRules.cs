@@ -22,7 +22,7 @@ internal static class ListenerRules
                 || SecurityProtocol.Find(value) is not { } protocol
             )
                 throw new BrokerConfigurationException(
-                    $"{MapKey} has {entry}, but needs NAME:PROTOCOL with a protocol of {string.Join(", ", SecurityProtocol.All)}."
+                    $"{MapKey} has {entry}, but requires NAME:PROTOCOL with a protocol of {string.Join(", ", SecurityProtocol.All)}."
                 );
             if (protocols.TryGetValue(name.ToUpperInvariant(), out var earlier) && earlier != protocol)
                 throw new BrokerConfigurationException($"{MapKey} gives {name} two protocols, {earlier} and {protocol}.");
@@ -63,7 +63,7 @@ internal static class ListenerRules
 
         var own = node.AllListeners.Select(listener => listener.Name);
         foreach (var name in config.EarlyStartListeners.Except(own, StringComparer.OrdinalIgnoreCase))
-            yield return $"early.start.listeners names {name}, which is not among the listeners.";
+            yield return $"early.start.listeners lists {name}, which is not among the listeners.";
     }
 
     /// <summary>Kafka ignores a misspelled prefix, and then lets in clients without a certificate.</summary>
@@ -80,8 +80,8 @@ internal static class ListenerRules
             var scope = ForeignKeys.ScopeOf(key, known);
             if (!exact.Contains(scope, StringComparer.Ordinal) && own.Find(name => Blurred(name) == Blurred(scope)) is { } meant)
             {
-                yield return $"{key} ({value.Origin}) misses its listener. Write listener.name.{meant}.{known.Name}; "
-                    + "in a variable, __ stands for an underscore and ___ for a hyphen.";
+                yield return $"{key} ({value.Origin}) matches no listener. Use listener.name.{meant}.{known.Name}; in an environment "
+                    + "variable, __ stands for an underscore and ___ for a hyphen.";
             }
         }
 
@@ -91,19 +91,19 @@ internal static class ListenerRules
     private static IEnumerable<string> OfRoles(NodeSettings node)
     {
         if (!node.IsBroker && !node.IsController)
-            yield return "process.roles must name broker, controller, or both.";
+            yield return "process.roles must contain broker, controller, or both.";
         if (node.IsBroker && node.Listeners.Count == 0)
-            yield return "listeners must name at least one listener for clients.";
+            yield return "listeners must contain at least one client listener.";
         if (!node.IsBroker && node.Listeners is [var forClients, ..])
         {
-            yield return "A node that is only a controller has no listener for clients, "
-                + $"but listeners names {forClients.Name}, which is not in controller.listener.names.";
+            yield return $"A controller-only node cannot have client listeners, but listeners contains {forClients.Name}, which is not in "
+                + "controller.listener.names.";
         }
 
         if (!node.IsController && node.ControllerListeners is [var forControllers, ..])
-            yield return $"A node that is only a broker has no listener for controllers, but listeners names {forControllers.Name}.";
+            yield return $"A broker-only node cannot have controller listeners, but listeners contains {forControllers.Name}.";
         if (!node.IsController && node.Quorum.JoinsByItself)
-            yield return "controller.quorum.auto.join.enable is for a controller, and process.roles has none.";
+            yield return "controller.quorum.auto.join.enable requires the controller role in process.roles.";
     }
 
     private static IEnumerable<string> OfQuorum(NodeSettings node, NodeConfig config)
@@ -113,33 +113,33 @@ internal static class ListenerRules
         if (quorum.IsAlone)
         {
             if (!(node.IsBroker && node.IsController))
-                yield return $"A node that is only a broker or only a controller needs {Keys}.";
+                yield return $"A broker-only or controller-only node requires {Keys}.";
             // Each node of such a cluster would otherwise start as a cluster of its own.
             if (quorum.JoinsByItself || config.IsGiven("controller.quorum.voters") || config.IsGiven("controller.quorum.bootstrap.servers"))
-                yield return $"This node has settings of a cluster, but no controllers. Name them in {Keys}.";
+                yield return $"This node has cluster settings, but no controllers. List them in {Keys}.";
             if (config.Ignored.Contains("zookeeper.connect", StringComparer.Ordinal))
             {
-                yield return "zookeeper.connect belongs to Kafka before version 4. Remove it: the nodes themselves are the controllers. "
-                    + $"A cluster of several nodes needs {Keys} instead.";
+                yield return "zookeeper.connect is not supported. Remove it: the nodes themselves are the controllers. A cluster of "
+                    + $"several nodes requires {Keys} instead.";
             }
 
             yield break;
         }
 
         if (quorum.ListenerNames.Count == 0)
-            yield return "controller.listener.names must name the listeners of the controllers.";
+            yield return "controller.listener.names must list the controller listeners.";
         var own = node.ControllerListeners.Select(listener => listener.Name);
         if (node.IsController && quorum.ListenerNames.Except(own, StringComparer.Ordinal).FirstOrDefault() is { } missing)
-            yield return $"listeners must name {missing}, which controller.listener.names names.";
+            yield return $"listeners must contain {missing}, because it is in controller.listener.names.";
         if (quorum.StaticVoters.Count > 0 && node.IsController != quorum.StaticVoters.Any(voter => voter.Id == node.Self))
         {
             yield return node.IsController
-                ? $"controller.quorum.voters does not name node {node.Self}, which is a controller."
-                : $"controller.quorum.voters names node {node.Self}, which is not a controller.";
+                ? $"controller.quorum.voters does not list node {node.Self}, which is a controller."
+                : $"controller.quorum.voters lists node {node.Self}, which is not a controller.";
         }
 
         foreach (var twice in quorum.StaticVoters.GroupBy(voter => voter.Id).Where(group => group.Skip(1).Any()))
-            yield return $"controller.quorum.voters names node {twice.Key} more than once.";
+            yield return $"controller.quorum.voters lists node {twice.Key} more than once.";
     }
 
     /// <summary>Two listeners may share a port only if one has an IPv4 address and the other an IPv6 address (KIP-797).</summary>
@@ -158,11 +158,11 @@ internal static class ListenerRules
             // One file often serves brokers and controllers, so a broker ignores an entry for controllers.
             var isForControllers = node.Quorum.ListenerNames.Contains(spec.Name, StringComparer.Ordinal);
             if (node.IsBroker && !isForControllers && node.Listeners.All(listener => listener.Name != spec.Name))
-                yield return $"advertised.listeners names {spec.Name}, which is not among the listeners.";
+                yield return $"advertised.listeners lists {spec.Name}, which is not among the listeners.";
             if (spec.IsOnAnyAddress)
             {
-                yield return $"advertised.listeners sends clients to {spec.Address}, where no other machine finds this node. "
-                    + $"Name its host, such as {spec.Name}://node1:{spec.Address.Port}, or remove the setting.";
+                yield return $"advertised.listeners sends clients to {spec.Address}, which other machines cannot reach. Specify the host "
+                    + $"name, such as {spec.Name}://node1:{spec.Address.Port}, or remove the setting.";
             }
         }
 
@@ -171,12 +171,12 @@ internal static class ListenerRules
             yield break;
         foreach (var listener in node.Listeners.Where(listener => node.Advertised.Count == 0 && listener.Address.Host == "0.0.0.0"))
         {
-            yield return $"The listener {listener.Name} is on 0.0.0.0, where no other machine finds this node. "
-                + $"Name its host in advertised.listeners, such as {listener.Name}://node1:{listener.Address.Port}.";
+            yield return $"The listener {listener.Name} is on 0.0.0.0, which cannot be advertised. Specify the host name in "
+                + $"advertised.listeners, such as {listener.Name}://node1:{listener.Address.Port}.";
         }
 
         foreach (var listener in node.Listeners.Select(node.Configured).Where(spec => spec.Address.Port == 0 && !node.MakesItsOwnCluster))
-            yield return $"The listener {listener.Name} has port 0, but the other nodes must know its port. Name one.";
+            yield return $"The listener {listener.Name} has port 0, but the other nodes must know its port. Specify a fixed port.";
     }
 
     private static IEnumerable<string> OfInterBrokerListener(NodeSettings node, NodeConfig config)
@@ -185,7 +185,7 @@ internal static class ListenerRules
         if (config.IsGiven(InterBrokerKey) && config.IsGiven("security.inter.broker.protocol"))
             yield return $"Only one of {InterBrokerKey} and security.inter.broker.protocol can be set.";
         if (config.IsGiven(InterBrokerKey) && node.Quorum.ListenerNames.Contains(name, StringComparer.Ordinal))
-            yield return $"{InterBrokerKey} is {name}, which is a listener for controllers.";
+            yield return $"{InterBrokerKey} is {name}, which is a controller listener.";
         if (
             !config.IsGiven(InterBrokerKey)
             && node.IsBroker
@@ -197,6 +197,6 @@ internal static class ListenerRules
             yield break;
         var (offered, source) = node.Advertised.Count > 0 ? (node.Advertised, "advertised.listeners") : (node.Listeners, "listeners");
         if (offered.All(listener => listener.Name != name))
-            yield return $"Brokers reach each other on the listener {name}, which is not among {source}. Set {InterBrokerKey}.";
+            yield return $"The inter-broker listener {name} is not among {source}. Set {InterBrokerKey}.";
     }
 }

@@ -26,7 +26,7 @@ public sealed record NodeSettings(
     [
         ("create.topic.policy.class.name", "policies are not supported: every client may create any topic"),
         ("alter.config.policy.class.name", "policies are not supported: every client may change any setting"),
-        ("client.quota.callback.class", "plug-ins for quotas are not supported"),
+        ("client.quota.callback.class", "quota plugins are not supported"),
     ];
 
     /// <summary>The directory with the metadata log.</summary>
@@ -151,7 +151,7 @@ public sealed record NodeSettings(
     /// </summary>
     public NodeConfig WithOwnDefaults(NodeConfig config) =>
         MakesItsOwnCluster && Listeners.All(own => ListenerSpec.IsLoopback(own.Address.Host))
-            ? config.WithDefault("group.initial.rebalance.delay.ms", "0", "default of a lone node on loopback")
+            ? config.WithDefault("group.initial.rebalance.delay.ms", "0", "default of a standalone node on loopback")
             : config;
 
     /// <summary>The one spelling of a directory by which the node compares it with others.</summary>
@@ -170,9 +170,9 @@ public sealed record NodeSettings(
         );
         var directories = config.LogDirectories.Select(path => FullPathOf(path, baseDirectory)).ToList();
         if (directories.Count == 0)
-            throw new BrokerConfigurationException("log.dirs must name at least one directory.");
+            throw new BrokerConfigurationException("log.dirs must list at least one directory.");
         if (directories.GroupBy(path => path, StringComparer.Ordinal).FirstOrDefault(group => group.Skip(1).Any()) is { } twice)
-            throw new BrokerConfigurationException($"log.dirs names {twice.Key} more than once.");
+            throw new BrokerConfigurationException($"log.dirs lists {twice.Key} more than once.");
         var metadata = config.MetadataLogDir is { Length: > 0 } named ? FullPathOf(named, baseDirectory) : directories[0];
         var isApart = !directories.Remove(metadata);
         // A controller has no partitions, so it needs no default directory for them.

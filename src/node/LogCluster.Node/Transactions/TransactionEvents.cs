@@ -10,7 +10,7 @@ public static partial class TransactionEvents
     [LoggerMessage(
         EventId = EventIds.TransactionTimedOut,
         Level = LogLevel.Warning,
-        Message = "Aborted transaction {Transaction}, because its producer did not end it within its timeout. "
+        Message = "Aborted transaction {Transaction}, because its producer did not complete it within its timeout. "
             + "It was open for {Duration} in {Count} partitions"
     )]
     public static partial void LogTransactionTimedOut(this ILogger logger, string transaction, Duration duration, int count);
@@ -32,7 +32,7 @@ public static partial class TransactionEvents
     [LoggerMessage(
         EventId = EventIds.TransactionTopicMissing,
         Level = LogLevel.Warning,
-        Message = "Transactions have to wait, because __transaction_state cannot be created yet: {Reason}"
+        Message = "Transactions are unavailable, because __transaction_state cannot be created yet: {Reason}"
     )]
     public static partial void LogTransactionTopicMissing(this ILogger logger, string reason);
 }

@@ -46,21 +46,21 @@ public sealed class BrokerMetrics
         _rebalances = _meter.CreateCounter<long>(
             "logcluster.group.rebalances",
             null,
-            "Rebalances of groups that this node coordinates, by the reason that began them."
+            "Rebalances of groups that this node coordinates, by trigger."
         );
         foreach (var reason in Enum.GetValues<RebalanceCause>())
             CountRebalances(0, reason);
         _rebalanceDuration = _meter.CreateHistogram(
             "logcluster.group.rebalance.duration",
             "s",
-            "From the reason of a rebalance until its members have their assignments.",
+            "Rebalance duration, from the trigger until all members have their assignments.",
             tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = RebalanceBounds }
         );
         _endedTransactions = _meter.CreateCounter<long>(
             "logcluster.transactions.ended",
             null,
-            "Transactions that this node ended as their coordinator, by their result."
+            "Transactions that this coordinator completed, by result."
         );
         foreach (var result in Enum.GetValues<TransactionResult>())
             CountEnded(0, result);
@@ -94,28 +94,24 @@ public sealed class BrokerMetrics
     {
         PartitionMetrics.Observe(_meter, partitions, _topics);
         Cluster.Observe(partitions);
-        _meter.CreateObservableGauge(
-            "logcluster.connections",
-            () => connections.ConnectionCount,
-            description: "Open connections of clients."
-        );
+        _meter.CreateObservableGauge("logcluster.connections", () => connections.ConnectionCount, description: "Open client connections.");
         MemoryBudget[] all = [.. budgets];
         _meter.CreateObservableGauge(
             "logcluster.budget.taken",
             () => all.Select(budget => Of(budget, budget.UsedBytes)),
             "By",
-            "Memory in use from a shared budget."
+            "Memory in use from a shared memory pool."
         );
         _meter.CreateObservableGauge(
             "logcluster.budget.limit",
             () => all.Select(budget => Of(budget, budget.LimitBytes)),
             "By",
-            "Size of the budget."
+            "Capacity of the memory pool."
         );
         _meter.CreateObservableCounter(
             "logcluster.budget.shortages",
             () => all.Select(budget => Of(budget, budget.ShortageCount)),
-            description: "Times that work had to wait or do with less, because the budget was used up."
+            description: "Times that an exhausted memory pool delayed or reduced an allocation (backpressure)."
         );
     }
 
@@ -265,13 +261,13 @@ internal sealed class GroupMetrics
             () =>
                 Series(group => group.Partitions is [] ? null : PartitionLag.TotalOf(group.Partitions.Select(partition => partition.Lag))),
             null,
-            "Records that a group has not committed yet."
+            "Consumer lag: records that a group has not committed yet."
         );
         meter.CreateObservableGauge(
             "logcluster.group.committed.offset",
             () => Series(group => group.Partitions is [] ? null : SumOfPositions(group)),
             null,
-            "The sum of a group's committed offsets. It stands still while the group makes no progress."
+            "The sum of a group's committed offsets. It stays constant while the group makes no progress."
         );
         meter.CreateObservableGauge(
             "logcluster.group.active",
@@ -294,7 +290,7 @@ internal sealed class GroupMetrics
                     new("verdict", $"{verdict.Condition}")
                 )),
             null,
-            "1 for the verdict of logctl groups diagnose."
+            "1 for the group's current status, as reported by logctl groups diagnose."
         );
     }
 

@@ -73,7 +73,7 @@ internal sealed class ClusterMetrics
 
     public void Observe(PartitionTable partitions)
     {
-        Gauge("logcluster.partitions.under_replicated", "Partitions led here whose ISR lacks a replica.", () =>
+        Gauge("logcluster.partitions.under_replicated", "Under-replicated partitions that this node leads.", () =>
             [
                 new(
                     partitions.Unordered.Count(partition =>

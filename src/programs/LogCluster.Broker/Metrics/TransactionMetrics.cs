@@ -31,7 +31,7 @@ internal sealed class TransactionMetrics
             "logcluster.transaction.oldest.duration",
             () => _figures is { } figures ? new Measurement<double>[] { new(figures.OldestDuration.TotalSeconds) } : [],
             "s",
-            "How long the oldest transaction has been open. Consumers with read_committed wait for its end."
+            "Age of the oldest open transaction, which blocks read_committed consumers."
         );
     }
 

@@ -70,7 +70,7 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
         catch (Exception e)
         {
             node.Runtime.Failures.Report(FailureDomain.Request, "schema registry", e);
-            return RegistryReply.Failure(RegistryError.Internal, "The call has failed. The log of the node says why.");
+            return RegistryReply.Failure(RegistryError.Internal, "The request failed. See the node's log for details.");
         }
     }
 

@@ -30,8 +30,8 @@ internal static partial class ConfigProviders
             if (providers[name] is "EnvVarConfigProvider" or "FileConfigProvider" or "DirectoryConfigProvider")
                 continue;
             fault =
-                $"{Key}.{name}.class is {className ?? "not set"}; "
-                + "there are EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider.";
+                $"{Key}.{name}.class is {className ?? "not set"}; supported classes are EnvVarConfigProvider, FileConfigProvider "
+                + "and DirectoryConfigProvider.";
             return null;
         }
 

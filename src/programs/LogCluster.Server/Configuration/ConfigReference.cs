@@ -14,7 +14,7 @@ internal static class ConfigReference
     /// <summary>The first entry whose words are in the name of a numeric key gives its unit.</summary>
     private static readonly (string Unit, string[] Words)[] Units =
     [
-        ("bytes a second", ["bytes.per.second", "throttled.rate"]),
+        ("bytes per second", ["bytes.per.second", "throttled.rate"]),
         ("milliseconds", ["ms", "millis", "time.before.relogin"]),
         ("seconds", ["seconds", "secs"]),
         ("minutes", ["minutes"]),
@@ -41,7 +41,7 @@ internal static class ConfigReference
     public static string? Explain(string name, NodeConfig config)
     {
         var texts = All.Where(key => key.Name == name)
-            .Select(key => $"{name}, a key of {OwnersOf(key.Scope)}\n\n{Describe(key)}{PresentValueOf(key, config)}")
+            .Select(key => $"{name}, a setting of {OwnersOf(key.Scope)}\n\n{Describe(key)}{PresentValueOf(key, config)}")
             .ToList();
         return texts.Count == 0 ? null : string.Join("\n\n", texts);
     }
@@ -56,13 +56,13 @@ internal static class ConfigReference
             .OrderBy(key => EditDistance.Between(name, key))
             .Take(SuggestionsMax)
             .ToList();
-        return similar.Count == 0 ? "It may be a key of clients." : $"The nearest are {string.Join(", ", similar)}.";
+        return similar.Count == 0 ? "It may be a client setting." : $"Similar settings: {string.Join(", ", similar)}.";
     }
 
     /// <summary>The meaning and a list of facts, which read well as plain text and as Markdown.</summary>
     public static string Describe(ConfigDefinition key)
     {
-        List<string> lines = [key.HasEffect ? key.Documentation : "This key of Kafka has no effect in LogCluster.", ""];
+        List<string> lines = [key.HasEffect ? key.Documentation : "This Kafka setting has no effect in LogCluster.", ""];
         lines.Add($"- type: {TypeOf(key)}");
         lines.Add($"- default: {DefaultOf(key)}");
         if (key.ValidText.Length > 0)
@@ -98,10 +98,10 @@ internal static class ConfigReference
         key switch
         {
             { Scope: not ConfigScope.Broker } => "yes",
-            _ when ForeignKeys.IsDynamicOnly(key.Name) => "yes, and a node ignores it in its file",
+            _ when ForeignKeys.IsDynamicOnly(key.Name) => "yes (ignored in the configuration file)",
             _ when DynamicBrokerConfigs.IsReadOnly(key) => "no",
-            { Dynamic: "per-broker" } => "yes, for one broker",
-            _ => "yes, for one broker or for all",
+            { Dynamic: "per-broker" } => "yes, per broker",
+            _ => "yes, per broker or cluster-wide",
         };
 
     private static string PresentValueOf(ConfigDefinition key, NodeConfig config)

@@ -101,7 +101,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             added.Add(Default("log.dirs", volume));
         fault =
             volume is not null && exists(OwnData)
-                ? $"This node has data in ./data, but the image keeps it in {volume}. Set log.dirs to the one that you mean."
+                ? $"This node has data in ./data, but the image stores data in {volume}. Set log.dirs to the correct directory."
                 : variables.Select(name => RefusalOf(name, given)).FirstOrDefault(refusal => refusal is not null);
         return fault is null ? added : null;
     }
@@ -121,8 +121,8 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             "KAFKA_OPTS" when Text(name)!.Contains("javax.net.ssl.trustStore", StringComparison.Ordinal) =>
                 $"{name} has javax.net.ssl.trustStore, which only Java reads. Remove it, and set ssl.truststore.location.",
             _ when Logins.Any(login => name == login || name == $"{login}_FILE") =>
-                $"{name} is set, but the node takes users and passwords only from Kafka's own settings. "
-                    + "Remove it, and set sasl.jaas.config or ssl.keystore.password.",
+                $"{name} is set, but the node reads credentials only from standard Kafka settings. Remove it, and set "
+                    + "sasl.jaas.config or ssl.keystore.password.",
             "KAFKA_INITIAL_CONTROLLERS" or "KAFKA_INITIAL_CONTROLLERS_FILE" or "KAFKA_INITIAL_CONTROLLERS_COMMAND" =>
                 $"{name} is not supported. Set KAFKA_CFG_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true: new controllers then create a cluster.",
             "KAFKA_NODE_ID_COMMAND"
@@ -130,7 +130,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             or "BROKER_ID_COMMAND"
             or "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND"
             or "KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS_COMMAND" =>
-                $"{name} is set, but the node runs no commands. Set the value itself.",
+                $"{name} is set, but the node does not run commands. Set the value directly.",
             "KAFKA_CLUSTER_ID_FILE" or "KAFKA_KRAFT_CLUSTER_ID_FILE" => $"{name} is not supported. Set KAFKA_CLUSTER_ID instead.",
             _ => null,
         };

@@ -139,7 +139,7 @@ internal static partial class EnvironmentSettings
     [LoggerMessage(
         EventId = EventIds.VariablesIgnored,
         Level = LogLevel.Warning,
-        Message = "No setting has the name of these environment variables, which are ignored: {Names}"
+        Message = "Ignored environment variables that match no setting: {Names}"
     )]
     private static partial void LogVariablesIgnored(ILogger logger, string names);
 }

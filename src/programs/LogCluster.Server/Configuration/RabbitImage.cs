@@ -180,7 +180,7 @@ internal sealed partial class RabbitImage
     }
 
     private static ConfigValue OfImage(string key, string value) =>
-        new(key, value, ConfigSource.StaticBroker, "default in the place of RabbitMQ's image");
+        new(key, value, ConfigSource.StaticBroker, "default for RabbitMQ image compatibility");
 
     private List<string> DefaultTags()
     {
@@ -209,7 +209,8 @@ internal sealed partial class RabbitImage
     {
         if (Explained(() => Directory.Exists(DataFolder) ? Directory.GetFileSystemEntries(DataFolder, "*@*") : []) is [var found, ..])
             throw new BrokerConfigurationException(
-                $"{found} is data of RabbitMQ, which LogCluster neither reads nor changes. Use a new volume, and logctl migrate rabbitmq."
+                $"{found} contains RabbitMQ data, which LogCluster neither reads nor changes. Use a new volume, and logctl migrate "
+                    + "rabbitmq."
             );
     }
 
@@ -238,7 +239,7 @@ internal sealed partial class RabbitImage
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new BrokerConfigurationException($"Cannot read the settings for RabbitMQ: {e.Message}");
+            throw new BrokerConfigurationException($"Cannot read the RabbitMQ settings: {e.Message}");
         }
     }
 
@@ -247,14 +248,14 @@ internal sealed partial class RabbitImage
     [LoggerMessage(
         EventId = EventIds.RabbitSettingsUnserved,
         Level = LogLevel.Warning,
-        Message = "These settings of RabbitMQ have no effect here: {Names}"
+        Message = "Ignored unsupported RabbitMQ settings: {Names}"
     )]
     private static partial void LogRabbitSettingsUnserved(ILogger logger, string names);
 
     [LoggerMessage(
         EventId = EventIds.RabbitLoginsRequired,
         Level = LogLevel.Information,
-        Message = "Every port asks for one of RabbitMQ's users. Kafka's clients log in with SASL_PLAINTEXT and SCRAM-SHA-512"
+        Message = "All ports require RabbitMQ user credentials. Kafka clients authenticate with SASL_PLAINTEXT and SCRAM-SHA-512"
     )]
     private static partial void LogRabbitLoginsRequired(ILogger logger);
 }

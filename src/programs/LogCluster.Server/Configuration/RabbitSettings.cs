@@ -61,7 +61,9 @@ internal static partial class RabbitSettings
             if (key == "config_files" && Directory.Exists(path))
                 return Directory.GetFiles(path, "*.conf").Order(StringComparer.Ordinal);
             var found = new[] { path, $"{path}.conf", $"{path}.config" }.Where(File.Exists).ToList();
-            return found is [] && named is not null ? throw new IOException($"{named.Origin} names {path}, which is no file.") : found;
+            return found is [] && named is not null
+                ? throw new IOException($"{named.Origin} refers to {path}, which is not a file.")
+                : found;
         }
     }
 
@@ -72,7 +74,7 @@ internal static partial class RabbitSettings
         let value = Reference()
             .Replace(ValueOf(parts.ElementAtOrDefault(1) ?? ""), name =>
                 environment[name.Groups["name"].Value] as string
-                ?? throw new IOException($"{file} needs the variable {name.Groups["name"]}.")
+                ?? throw new IOException($"{file} requires the environment variable {name.Groups["name"]}.")
             )
         select new RabbitSetting(parts[0].ToLowerInvariant(), value, $"{(parts.Length == 2 ? parts[0] : "a line")} in {file}");
 

@@ -84,8 +84,8 @@ internal static partial class Container
     [LoggerMessage(
         EventId = EventIds.AddressesAssumed,
         Level = LogLevel.Information,
-        Message = "If clients use another port of the host, or other machines, set LOGCLUSTER_ADVERTISED_LISTENERS, "
-            + "such as PLAINTEXT://HOST:PORT"
+        Message = "If clients connect through another host port, or from other machines, set LOGCLUSTER_ADVERTISED_LISTENERS, such as "
+            + "PLAINTEXT://HOST:PORT"
     )]
     private static partial void LogAddressesAssumed(ILogger logger);
 

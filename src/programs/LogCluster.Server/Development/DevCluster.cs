@@ -46,7 +46,9 @@ internal static class DevCluster
         if (stop.IsCompleted)
             return false;
         if (nodes.Find(node => node.Ended.IsCompleted) is { } failed)
-            throw new IOException($"Node {failed.Id} did not start. {failed.Outcome}\n--port and --dir choose other ports and other data.");
+            throw new IOException(
+                $"Node {failed.Id} did not start. {failed.Outcome}\nUse --port or --dir to select other ports or another data directory."
+            );
         return true;
     }
 
@@ -69,10 +71,10 @@ internal static class DevCluster
                 return running;
             var ended = running.First(node => node.Ended.IsCompleted);
             running.Remove(ended);
-            Console.WriteLine($"Node {ended.Id} has ended. {ended.Outcome}");
+            Console.WriteLine($"Node {ended.Id} has exited. {ended.Outcome}");
         }
 
-        throw new IOException("All nodes have ended.");
+        throw new IOException("All nodes have exited.");
     }
 
     private static async Task StopAsync(List<DevNode> nodes, Task kill)

@@ -30,7 +30,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     private string FirstSteps =>
         HasRabbitLogins
-            ? $"Every port asks for a login. Try: logctl -b {AddressOf(1)} --user USER queues list"
+            ? $"All ports require authentication. Try: logctl -b {AddressOf(1)} --user USER queues list"
             : $"""
                 Try in another terminal:
                   echo 'hello, world' | kcat -b {AddressOf(1)} -P -t greetings
@@ -75,12 +75,12 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     private string ManagementAdvice =>
         ManagementIds is [var first, ..]
-            ? $"RabbitMQ's management API is at http://localhost:{ManagementPortOf(first)}/api/overview\n"
+            ? $"The RabbitMQ management API is at http://localhost:{ManagementPortOf(first)}/api/overview\n"
             : "";
 
     private string AmqpAdvice =>
         AmqpIds is [var first, ..]
-            ? $"RabbitMQ's clients connect to amqp://{(HasRabbitLogins ? "USER:PASSWORD" : "guest:guest")}@localhost:{AmqpPortOf(first)}\n"
+            ? $"RabbitMQ clients connect to amqp://{(HasRabbitLogins ? "USER:PASSWORD" : "guest:guest")}@localhost:{AmqpPortOf(first)}\n"
             : "";
 
     /// <summary>False if the user has chosen another listener for the console, or none.</summary>
@@ -139,8 +139,10 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     {
         var formerCount = Enumerable.Range(1, NodeCountMax).LastOrDefault(id => HasData(DataOf(id)));
         if (formerCount > NodeCount)
-            return $"{Directory} has the data of {formerCount} nodes. Use --nodes {formerCount}, or another --dir.";
-        return NodeCount > 1 && HasData(Directory) ? $"{Directory} has the data of a single node. Use --nodes 1, or another --dir." : null;
+            return $"{Directory} contains the data of {formerCount} nodes. Use --nodes {formerCount}, or another --dir.";
+        return NodeCount > 1 && HasData(Directory)
+            ? $"{Directory} contains the data of a single node. Use --nodes 1, or another --dir."
+            : null;
     }
 
     private static bool HasData(string directory) => File.Exists(Path.Combine(directory, "meta.properties"));

@@ -45,7 +45,7 @@ internal static class DevPorts
         var byIsFree = ids.ToLookup(id => IsFree(portOf(id)));
         foreach (var id in byIsFree[false])
             warnings.WriteLine(
-                $"Warning: node {id} serves no {service}, because port {portOf(id)} is not available. --port moves all ports."
+                $"Warning: node {id} serves no {service}, because port {portOf(id)} is not available. Use --port to change all ports."
             );
         return [.. byIsFree[true]];
     }

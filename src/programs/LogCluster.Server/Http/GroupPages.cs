@@ -32,7 +32,7 @@ internal sealed class GroupPages(BrokerNode node)
         if (node.Groups is not { } groups)
             return Starting;
         if (access.Check(AclOperation.Describe, Resource.Group(group)) is not null)
-            return HttpPage.Error(403, $"This needs the permission to describe the group {group}.");
+            return HttpPage.Error(403, $"This endpoint requires permission to describe the group {group}.");
         var (error, all) = await groups.LagAsync(group);
         if (error == ErrorCode.GroupIdNotFound)
             return HttpPage.Error(404, $"This node coordinates no group {group}. If it exists, another node reports it.");

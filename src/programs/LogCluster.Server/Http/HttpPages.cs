@@ -63,7 +63,8 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         Task.FromResult(
             HttpPage.Error(
                 404,
-                "There are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and /groups/NAME/lag."
+                "The available endpoints are /health/live, /health/ready, /health/safe-to-stop, /metrics, /log, /groups and "
+                    + "/groups/NAME/lag."
             )
         );
 

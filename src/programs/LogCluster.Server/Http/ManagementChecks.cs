@@ -40,7 +40,7 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
     private static int NumberOf(string text) =>
         ushort.TryParse(text, CultureInfo.InvariantCulture, out var number)
             ? number
-            : throw new FormatException("That is no valid number.");
+            : throw new FormatException("The value is not a valid number.");
 
     private async Task<IReadOnlyList<string>?> ReasonsOfAsync(string[] check) =>
         check switch
@@ -64,7 +64,7 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
 
     private static string[] Unless(bool isWell, string reason) => isWell ? [] : [reason];
 
-    private string[] ConnectionLimit() => Unless(node.AcceptsConnections, "The node has reached its limit of connections.");
+    private string[] ConnectionLimit() => Unless(node.AcceptsConnections, "The node has reached its connection limit.");
 
     private bool Listens(int port) =>
         port == own.Port || node.AmqpAddresses.Concat(node.Addresses).Any(listener => listener.Address.Port == port);

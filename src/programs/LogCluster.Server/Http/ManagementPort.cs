@@ -105,7 +105,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
     /// <summary>A page that has rebound its name knows the password of guest, but no other.</summary>
     private ManagementResponse? RefusalOf(HttpRequest request) =>
-        CrossSite.IsFromPage(request) ? ManagementResponse.Error(403, "forbidden", "Pages in a browser may not call this API.")
+        CrossSite.IsFromPage(request) ? ManagementResponse.Error(403, "forbidden", "This API rejects requests from web pages.")
         : AdmitsGuest(node) && hosts.RefusalOf(request) is { } refusal ? ManagementResponse.Error(421, "misdirected", refusal)
         : null;
 
@@ -134,7 +134,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         catch (Exception e) when (e is not (IOException or OperationCanceledException))
         {
             LogManagementFailed(node.LogOf(LogArea.Node), e, e.Message);
-            return ManagementResponse.Error(500, "internal_server_error", "The log of the node says why.");
+            return ManagementResponse.Error(500, "internal_server_error", "See the node's log for details.");
         }
     }
 
@@ -189,7 +189,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     [LoggerMessage(
         EventId = EventIds.ManagementStarted,
         Level = LogLevel.Information,
-        Message = "RabbitMQ's management API listens on {Listener}"
+        Message = "The RabbitMQ management API listens on {Listener}"
     )]
     private static partial void LogManagementStarted(ILogger logger, string listener);
 

@@ -47,10 +47,13 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         _isAnonymous = _listeners.TrueForAll(listener => security.AdmitsStrangers(listener.Name));
         if (!_isAnonymous && Kind == LoginKind.None)
             throw new BrokerConfigurationException(
-                $"This node asks for certificates or tokens, and the console needs SCRAM, PLAIN or {IssuerKey}. Use logctl console."
+                $"This node authenticates with certificates or tokens, but the console requires SCRAM, PLAIN or {IssuerKey}. Use "
+                    + "logctl console."
             );
         if (!_isAnonymous && OpenId is not null && _listeners.TrueForAll(listener => security.OAuthOf(listener.Name) is null))
-            throw new BrokerConfigurationException($"{IssuerKey} needs a listener with OAUTHBEARER: the console has no rights of its own.");
+            throw new BrokerConfigurationException(
+                $"{IssuerKey} requires a listener with OAUTHBEARER: the console has no permissions of its own."
+            );
         if (!_isAnonymous)
             return;
         // Brokers can always reach each other on their own listener; others may advertise addresses outside.
@@ -118,7 +121,7 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
             }
             catch (LoginException e)
             {
-                refusals.Add($"The listener {listener.Name} refuses this login. {e.Message}");
+                refusals.Add($"The listener {listener.Name} rejected this login. {e.Message}");
             }
         }
 
@@ -130,8 +133,8 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
 
     public string? RefusalOf(Caller caller) =>
         _node.AccessOf(_isAnonymous ? Caller.Anonymous(caller.Host) : caller, "console").MayDoMoreElsewhere()
-            ? $"ACLs limit {caller.Principal.Name} by host, and the console would call from the node's address. "
-                + "Use logctl console on your machine."
+            ? $"ACLs restrict {caller.Principal.Name} by host, and the console would connect from the node's address. Use logctl "
+                + "console on your machine."
             : null;
 
     public void OnFailure(Exception failure) => NodeConsole.Report(_node, failure);

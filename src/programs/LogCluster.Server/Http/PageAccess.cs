@@ -7,7 +7,8 @@ namespace LogCluster.Server.Http;
 /// <summary>Keeps the names of topics and groups out of the pages of a caller who may not describe them.</summary>
 internal static class PageAccess
 {
-    public const string Hidden = "This needs the permission to describe the cluster and all its topics, groups and transactional ids.";
+    public const string Hidden =
+        "This endpoint requires permission to describe the cluster and all its topics, groups and transactional ids.";
 
     /// <summary>Log lines and reasons are free text, which may name anything.</summary>
     public static bool SeesEverything(this Access access) =>

@@ -54,10 +54,6 @@ internal static partial class RegistryPort
     [LoggerMessage(EventId = EventIds.RegistryStarted, Level = LogLevel.Information, Message = "The schema registry listens on {Listener}")]
     private static partial void LogRegistryStarted(ILogger logger, string listener);
 
-    [LoggerMessage(
-        EventId = EventIds.RegistryFailed,
-        Level = LogLevel.Warning,
-        Message = "The port of the schema registry failed: {Reason}"
-    )]
+    [LoggerMessage(EventId = EventIds.RegistryFailed, Level = LogLevel.Warning, Message = "The schema registry listener failed: {Reason}")]
     private static partial void LogRegistryFailed(ILogger logger, string reason);
 }

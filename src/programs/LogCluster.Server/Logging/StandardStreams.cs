@@ -82,7 +82,7 @@ internal sealed partial class StandardStreams : IDisposable
     [LoggerMessage(
         EventId = EventIds.OutputLost,
         Level = LogLevel.Warning,
-        Message = "{Count} lines of this log are lost, because standard output did not take them"
+        Message = "Dropped {Count} log lines, because standard output was blocked"
     )]
     private static partial void LogOutputLost(ILogger logger, long count);
 

@@ -68,7 +68,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         var text = config.OtlpEndpoint;
         if (!Uri.TryCreate(text, UriKind.Absolute, out var url) || url.Scheme is not ("http" or "https"))
             throw new BrokerConfigurationException(
-                $"{EndpointKey} is {Secrets.HideInUrl(text)}, which is no URL such as http://localhost:4318."
+                $"{EndpointKey} is {Secrets.HideInUrl(text)}, which is not a URL such as http://localhost:4318."
             );
         // The library would silently take gRPC for a missing or unknown protocol.
         return Environment.GetEnvironmentVariable(ProtocolVariable) switch
@@ -91,7 +91,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         }
         catch (Exception e) when (e is ArgumentException or InvalidOperationException or IOException)
         {
-            throw new BrokerConfigurationException($"An OTEL_EXPORTER_OTLP variable is wrong: {e.Message}");
+            throw new BrokerConfigurationException($"An OTEL_EXPORTER_OTLP environment variable is invalid: {e.Message}");
         }
     }
 
@@ -150,10 +150,10 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     [LoggerMessage(
         EventId = EventIds.MetricsUnsent,
         Level = LogLevel.Warning,
-        Message = "Could not send metrics to {Endpoint}, and tries again at each interval: {Reason}"
+        Message = "Could not send metrics to {Endpoint}; retrying at each interval: {Reason}"
     )]
     private partial void LogMetricsUnsent(string endpoint, string reason);
 
-    [LoggerMessage(EventId = EventIds.MetricsSent, Level = LogLevel.Information, Message = "Metrics reach {Endpoint} again")]
+    [LoggerMessage(EventId = EventIds.MetricsSent, Level = LogLevel.Information, Message = "Resumed sending metrics to {Endpoint}")]
     private partial void LogMetricsSent(string endpoint);
 }

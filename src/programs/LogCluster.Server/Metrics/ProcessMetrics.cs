@@ -12,41 +12,41 @@ internal static class ProcessMetrics
         var meter = factory.Create(MeterName);
         // The exact time would need /proc, which a chroot may lack.
         var started = TimeProvider.System.GetUtcNow() - DateTimeOffset.UnixEpoch;
-        meter.CreateObservableGauge("process.resident_memory", () => Environment.WorkingSet, "By", "Memory of the process that is in RAM.");
+        meter.CreateObservableGauge("process.resident_memory", () => Environment.WorkingSet, "By", "Resident memory (RSS) of the process.");
         meter.CreateObservableCounter(
             "process.cpu",
             () => Environment.CpuUsage.TotalTime.TotalSeconds,
             "s",
             "CPU time of the process, user and kernel."
         );
-        meter.CreateObservableGauge("process.start_time", () => started.TotalSeconds, "s", "When the process was started, since 1970.");
+        meter.CreateObservableGauge("process.start_time", () => started.TotalSeconds, "s", "Process start time, as a Unix timestamp.");
         meter.CreateObservableGauge("process.open_fds", CountOpenFiles, null, "Open files and sockets.");
         meter.CreateObservableGauge("dotnet.gc.heap", () => GC.GetTotalMemory(forceFullCollection: false), "By", "Managed memory in use.");
         meter.CreateObservableGauge(
             "dotnet.gc.committed",
             () => GC.GetGCMemoryInfo().TotalCommittedBytes,
             "By",
-            "Memory that the garbage collector has from the system."
+            "Memory committed by the garbage collector."
         );
         meter.CreateObservableCounter(
             "dotnet.gc.allocated",
             () => GC.GetTotalAllocatedBytes(),
             "By",
-            "Managed memory taken since the start."
+            "Managed memory allocated since startup."
         );
         meter.CreateObservableCounter(
             "dotnet.gc.pause",
             () => GC.GetTotalPauseDuration().TotalSeconds,
             "s",
-            "Time for which the garbage collector stopped all threads."
+            "Total garbage collection pause time."
         );
-        meter.CreateObservableCounter("dotnet.gc.collections", Collections, null, "Collections by generation.");
-        meter.CreateObservableGauge("dotnet.threadpool.threads", () => ThreadPool.ThreadCount, null, "Threads of the pool.");
+        meter.CreateObservableCounter("dotnet.gc.collections", Collections, null, "Garbage collections by generation.");
+        meter.CreateObservableGauge("dotnet.threadpool.threads", () => ThreadPool.ThreadCount, null, "Thread pool size.");
         meter.CreateObservableGauge(
             "dotnet.threadpool.queue",
             () => ThreadPool.PendingWorkItemCount,
             null,
-            "Work that waits for a thread of the pool."
+            "Work items in the thread pool queue."
         );
     }
 

@@ -77,7 +77,7 @@ internal sealed class NodeProcess : IAsyncDisposable
 
     private void Crash(Exception cause)
     {
-        _output.Write(LogLevel.Critical, $"The node has ended: {cause}");
+        _output.Write(LogLevel.Critical, $"The node has stopped: {cause}");
         _ = EndAsync(cause);
     }
 

@@ -39,7 +39,7 @@ public sealed class SegmentCopy : IDisposable
         var snapshot = new SegmentFile(log.Directory, EndOffset, SegmentFile.Snapshot).Path;
         Producers = log.Disk.ReadAllBytes(snapshot);
         if (ProducerSnapshot.TryDecode(Producers) is null)
-            throw new IOException($"{snapshot} is damaged; a restart of the node writes it again");
+            throw new IOException($"{snapshot} is damaged; restart the node to rebuild it");
         _checker = new BatchChecker(view, index, 0, BaseOffset, log.LeaderEpochs);
     }
 

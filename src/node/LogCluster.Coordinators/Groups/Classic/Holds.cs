@@ -19,7 +19,7 @@ internal static class Holds
             return;
         var isHeld = group.IsHeldIn(decision.Image);
         if (isHeld != IsEmptied(group))
-            Rebalances.Prepare(group, new(RebalanceCause.HoldChanged, isHeld ? "it is held" : "its hold ended"), decision);
+            Rebalances.Prepare(group, new(RebalanceCause.HoldChanged, isHeld ? "it is paused" : "it was resumed"), decision);
     }
 
     /// <summary>The leader's request, with the assignment that counts.</summary>

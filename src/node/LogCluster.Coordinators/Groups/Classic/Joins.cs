@@ -118,7 +118,7 @@ internal static class Joins
         var waiting = Update(member, join, decision);
         if (group.State == ClassicGroupState.Stable && decision.Timers.ElapsedMs - group.SyncedAtMs > FollowUpMsMax)
             decision.Context.OnJoined(group.Id, join.Client);
-        Rebalances.PrepareOrComplete(group, new(RebalanceCause.MemberJoinedAgain, $"member {member.Id} joined again"), decision);
+        Rebalances.PrepareOrComplete(group, new(RebalanceCause.MemberJoinedAgain, $"member {member.Id} rejoined"), decision);
         return decision.Defer(waiting);
     }
 

@@ -129,7 +129,7 @@ internal static class Syncs
             PendingRequests.Remove(group, member, decision);
         Rebalances.Prepare(
             group,
-            new(RebalanceCause.AssignmentNotFetched, $"member {missing[0].Id} did not ask for its assignment in time"),
+            new(RebalanceCause.AssignmentNotFetched, $"member {missing[0].Id} did not request its assignment in time"),
             decision
         );
     }

@@ -41,7 +41,7 @@ internal static class Migrations
                 return "a subscription or an assignment is malformed";
             // The sticky assignor of librdkafka only echoes the member's own data.
             if (assignment.UserData is { IsEmpty: false } && group.Protocol != "cooperative-sticky")
-                return "its assignor sends data of its own, which would be lost";
+                return "its assignor sends custom user data, which would be lost";
         }
         return null;
     }

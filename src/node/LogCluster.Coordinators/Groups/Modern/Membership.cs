@@ -34,8 +34,8 @@ internal static class Membership
                     ? null
                     : new(
                         ErrorCode.UnreleasedInstanceId,
-                        $"Member {Excerpt.Of(owner.Id)} still uses instance id {Excerpt.Of(instanceId!)}. "
-                            + "Stop it, or wait until its session ends."
+                        $"Member {Excerpt.Of(owner.Id)} still uses instance id {Excerpt.Of(instanceId!)}. Stop it, or wait until "
+                            + "its session expires."
                     );
             }
             var sizeMax = decision.Context.Config.Int($"group.{group.Type}.max.size");
@@ -167,7 +167,7 @@ internal static class Membership
         {
             MemberTimeout.Session => new(RebalanceCause.SessionExpired, $"the session of member {memberId} expired"),
             MemberTimeout.Revocation => new(RebalanceCause.RebalanceTimedOut, $"member {memberId} did not revoke its partitions in time"),
-            MemberTimeout.Join => new(RebalanceCause.RebalanceTimedOut, $"member {memberId} did not join again in time"),
-            _ => new(RebalanceCause.AssignmentNotFetched, $"member {memberId} did not ask for its assignment in time"),
+            MemberTimeout.Join => new(RebalanceCause.RebalanceTimedOut, $"member {memberId} did not rejoin in time"),
+            _ => new(RebalanceCause.AssignmentNotFetched, $"member {memberId} did not request its assignment in time"),
         };
 }

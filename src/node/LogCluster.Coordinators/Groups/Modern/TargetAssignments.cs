@@ -28,7 +28,7 @@ internal static class TargetAssignments
                 group.BumpEpoch(
                     new(
                         RebalanceCause.TopicsChanged,
-                        group.IsHeldIn(decision.Image) ? "it is held" : "its topics changed, or a hold ended"
+                        group.IsHeldIn(decision.Image) ? "it is paused" : "its topics changed, or it was resumed"
                     ),
                     decision
                 );

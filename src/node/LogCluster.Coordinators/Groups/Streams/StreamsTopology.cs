@@ -48,7 +48,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
         if (Value.Subtopologies.Exists(part => part.SourceTopicRegex.Count > 0))
             return new(
                 ErrorCode.InvalidRequest,
-                "Streams groups take no pattern as a source. List the topics, or use group.protocol=classic."
+                "Streams groups do not support source topic patterns. List the topics, or use group.protocol=classic."
             );
         return Flaws().FirstOrDefault() is { } flaw ? new(ErrorCode.StreamsInvalidTopology, flaw) : null;
     }
@@ -73,7 +73,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
         foreach (var topic in InternalTopics.Where(topic => topic.Partitions < 0))
             yield return $"Topic {topic.Name} cannot have {topic.Partitions} partitions.";
         if (_inputs.Count < Value.Subtopologies.Count)
-            yield return "Each subtopology needs an id of its own and a source topic.";
+            yield return "Each subtopology requires a unique id and a source topic.";
         foreach (var part in Value.Subtopologies)
         {
             foreach (var topic in part.StateChangelogTopics.Where(topic => topic.Partitions != 0))

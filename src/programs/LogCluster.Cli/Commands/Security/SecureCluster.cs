@@ -81,7 +81,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             min.insync.replicas={(hosts.Count < 3 ? 1 : 2)}
             transaction.state.log.min.isr={(hosts.Count < 3 ? 1 : 2)}
 
-            # Clients log in with a password. Nodes show each other their certificates.
+            # Clients authenticate with SCRAM, and nodes with mTLS.
             listeners=CLIENT://{Addresses([host], port)},CONTROLLER://{Addresses([host], port + 1)},BROKER://{Addresses([host], port + 2)}
             listener.security.protocol.map=CLIENT:SASL_SSL,CONTROLLER:SSL,BROKER:SSL
             controller.listener.names=CONTROLLER
@@ -95,7 +95,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
             ssl.truststore.type=PEM
             ssl.truststore.location={PathOnNode("ca.pem")}
 
-            # Health and metrics. Those of the node itself need no login, so keep this port inside your network.
+            # Health and metrics. Node-level endpoints require no authentication, so keep this port inside your network.
             logcluster.http.listener=https://{Addresses([host], port + MetricsPortOffset)}
 
             # All other users may do only what ACLs allow.
