@@ -201,7 +201,8 @@ bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes
 $(CSHARPIER):
 	@$(DOTNET) tool install csharpier --version $(CSHARPIER_VERSION) --tool-path $(@D) >/dev/null
 
-lint: $(CSHARPIER) $(NODE_MODULES) ## checks the format of the code; every build checks its style
+lint: $(CSHARPIER) $(NODE_MODULES) ## checks formatting and terminology; every build checks the code style
+	@dotnet test tests/LogCluster.Architecture.Tests -c Release $(if $(BUILT),--no-build) -v quiet --filter TidinessTests.Texts
 	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests docs
 	@cd $(APP) && npm run --silent check
 	@cd tests/console && npm run --silent format -- --check && npm run --silent lint

@@ -23,7 +23,7 @@ jobs:
         target: ${{ fromJSON(github.event_name == 'push' && '["ci"]' || '["ci-long", "release-test", "compare", "compare-amqp", "frameworks"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 300
-    # The set-up installs Debian's packages. The chaos tests need the right to create namespaces and to mount.
+    # The setup installs Debian's packages. The chaos tests need the right to create namespaces and to mount.
     container:
       image: debian:12
       options: --privileged --init

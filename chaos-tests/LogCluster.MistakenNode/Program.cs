@@ -9,8 +9,8 @@ using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging.Abstractions;
 
-// Runs a real node with a mistake, to show that the chaos tests notice it. usage: LogCluster.MistakenNode [--set KEY=VALUE]...
-// CHAOS_MISTAKE names the mistake: one of the simulator's for clusters or for limits of queues, one for AMQP below, or
+// Runs a real node with a bug, to show that the chaos tests notice it. usage: LogCluster.MistakenNode [--set KEY=VALUE]...
+// CHAOS_MISTAKE names the bug: one of the simulator's for clusters or for limits of queues, one for AMQP below, or
 // skips-the-flush.
 var mistake = Environment.GetEnvironmentVariable("CHAOS_MISTAKE");
 var settings = args.Where(argument => argument != "--set").Select(setting => setting.Split('=', 2));
@@ -50,7 +50,7 @@ var node = new BrokerNode(
     Probe = queueProbe ?? ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
 };
 
-// Without a clean stop every trial would fail, whether it notices the mistake or not.
+// Without a clean stop every trial would fail, whether it notices the bug or not.
 var stop = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
 using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
 {

@@ -22,7 +22,7 @@ public class Worker {
                     System.out.println(job.value() + ", attempt " + job.deliveryCount().orElseThrow());
                     consumer.acknowledge(job, switch (job.value()) {
                         case "poison" -> AcknowledgeType.REJECT; // a dead letter at once
-                        case "busy" -> AcknowledgeType.RELEASE; // again after the back-off
+                        case "busy" -> AcknowledgeType.RELEASE; // again after the backoff
                         default -> AcknowledgeType.ACCEPT;
                     });
                 }

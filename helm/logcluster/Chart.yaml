@@ -1,6 +1,6 @@
 apiVersion: v2
 name: logcluster
-description: A distributed log that works with Kafka's clients, tools and configuration, without a JVM
+description: A distributed log that works with Kafka clients, tools and configuration, without a JVM
 type: application
 version: 0.10.0
 appVersion: "0.10.0"

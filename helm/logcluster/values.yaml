@@ -161,7 +161,7 @@ console:
   oidcSecret: ""
 
 amqp:
-  # The name of the listener whose TLS and users RabbitMQ's clients get, at the Service NAME-amqp on port 5672, or 5671 with TLS. Empty for no AMQP.
+  # The name of the listener whose TLS and users RabbitMQ clients get, at the Service NAME-amqp on port 5672, or 5671 with TLS. Empty for no AMQP.
   listener: ""
   # Also serves RabbitMQ's management API there, on port 15672, or 15671 with TLS.
   management: false

@@ -52,13 +52,43 @@ public sealed class TidinessTests
         "to be " + "had",
     ];
 
+    /// <summary>The unambiguous entries of the term table in CONTRIBUTING.md. No pattern matches its own text.</summary>
+    private static readonly (string Pattern, string Preferred)[] NonstandardTerms =
+    [
+        ("(?:fail[-]over|look[-]up|back[-]off|time[-]out|set[-]up)s?", "the spelling without a hyphen"),
+        // A row of "logctl migrate check" has this name, which scripts match.
+        (@"plug[-]ins?(?![""`]|\x20{2})", "plugin"),
+        ("m[e]nd(?:s|ed|ing)?", "fix"),
+        ("planted [m]istakes?", "injected bug"),
+        ("(?:records|bytes|messages|requests) a second", "per second"),
+        ("(?:Kafka|RabbitMQ)'s clients", "Kafka clients, or RabbitMQ clients"),
+        ("times? to live", "TTL"),
+        ("the way [b]ack", "rollback"),
+        ("node by [n]ode", "rolling upgrade, or one node at a time"),
+        ("in the place [o]f", "drop-in replacement, or instead of"),
+        ("asks? again", "retry"),
+    ];
+
     /// <summary>Verbs that make "What ..." a sentence without a subject.</summary>
     private const string Verbs =
         "is|are|was|were|has|have|had|can|may|must|will|would|does|happens|"
         + "fails|follows|lies|stands|comes|becomes|tells|keeps|makes|runs|needs|costs";
 
     /// <summary>Texts that people read.</summary>
-    private static readonly string[] TextExtensions = [".cs", ".md", ".kmsg", ".txt", ".py", ".cjs", ".mjs", ".props", ".targets", ""];
+    private static readonly string[] TextExtensions =
+    [
+        ".cs",
+        ".md",
+        ".kmsg",
+        ".txt",
+        ".py",
+        ".cjs",
+        ".mjs",
+        ".tsx",
+        ".props",
+        ".targets",
+        "",
+    ];
 
     /// <summary>CONTRIBUTING.md has a glossary with words to avoid.</summary>
     private static readonly string[] WithTranslatedPhrases = ["CONTRIBUTING.md"];
@@ -109,7 +139,18 @@ public sealed class TidinessTests
     }
 
     [Fact]
-    public void Texts_are_in_plain_English()
+    public void Texts_are_in_plain_English() => AssertAbsent([.. TranslatedEnglish.Select(pattern => (pattern, "plain English"))]);
+
+    /// <summary>Hyphenated identifiers, such as the names of injected bugs, are exempt.</summary>
+    [Fact]
+    public void Texts_use_the_standard_terms() =>
+        AssertAbsent([
+            .. NonstandardTerms.Select(term =>
+                (AcrossLines($@"\b(?<![-/]){term.Pattern}\b(?!-)", RegexOptions.IgnoreCase), term.Preferred)
+            ),
+        ]);
+
+    private static void AssertAbsent((Regex Pattern, string Preferred)[] rules)
     {
         var found = new List<string>();
         foreach (var file in Repository.Files.Where(file => TextExtensions.Contains(Path.GetExtension(file))))
@@ -119,13 +160,13 @@ public sealed class TidinessTests
                 continue;
             var text = File.ReadAllText(file);
             found.AddRange(
-                TranslatedEnglish
-                    .SelectMany(pattern => pattern.Matches(text))
-                    .Select(match => $"{name}:{text.AsSpan(0, match.Index).Count('\n') + 1}: {match.Value}")
+                from rule in rules
+                from match in rule.Pattern.Matches(text)
+                select $"{name}:{text.AsSpan(0, match.Index).Count('\n') + 1}: {match.Value} (use {rule.Preferred})"
             );
         }
 
-        Assert.True(found.Count == 0, $"Say it in plain English, as CONTRIBUTING.md explains:\n{string.Join('\n', found)}");
+        Assert.True(found.Count == 0, $"Follow the writing style in CONTRIBUTING.md:\n{string.Join('\n', found)}");
     }
 
     private static readonly Regex[] TranslatedEnglish =

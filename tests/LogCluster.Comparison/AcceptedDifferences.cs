@@ -205,7 +205,7 @@ internal static class AcceptedDifferences
             ApiKey.ShareAcknowledge,
             "a record that was never",
             "ErrorCode",
-            "after a fail-over such a request is valid, but its lock is gone"
+            "after a failover such a request is valid, but its lock is gone"
         ),
         new(ApiKey.ShareFetch, "nothing is left", "Responses", "we list each partition that the request names"),
         new(ApiKey.DescribeShareGroupOffsets, "", "Notes", "a tagged field of our own counts the records by state"),

@@ -13,7 +13,7 @@ using LogCluster.Security.Tls;
 namespace LogCluster.Fuzz;
 
 /// <summary>
-/// Damages what a node reads before a login: the hello of TLS, the subject of a certificate, and the frames and messages of each
+/// Damages what a node reads before authentication: the hello of TLS, the subject of a certificate, and the frames and messages of each
 /// mechanism. No attempt has valid credentials, so none may get in, and nothing but a refusal may escape. Keys and nonces are new in each
 /// process.
 /// </summary>

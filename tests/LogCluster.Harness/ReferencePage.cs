@@ -22,7 +22,7 @@ public static class ReferencePage
 
     public static string Verbatim(string text) => $"```text\n{text.Trim()}\n```";
 
-    /// <summary>A line of a help text goes on below its last column. Markdown cannot break the row of a table.</summary>
+    /// <summary>A line of a help text continues below its last column. Markdown cannot break the row of a table.</summary>
     private static IEnumerable<string> Wrap(string line)
     {
         var gap = line.LastIndexOf("  ", StringComparison.Ordinal);

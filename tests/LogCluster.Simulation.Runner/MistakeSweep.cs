@@ -2,7 +2,7 @@ using LogCluster.Simulation.Scenarios;
 
 namespace LogCluster.Simulation.Runner;
 
-/// <summary>Plants every mistake of a scenario, and counts the seeds until one catches it.</summary>
+/// <summary>Injects every bug of a scenario, and counts the seeds until one catches it.</summary>
 internal static class MistakeSweep
 {
     private const int SeedsMax = 1_000;

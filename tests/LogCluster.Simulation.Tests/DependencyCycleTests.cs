@@ -3,7 +3,7 @@ using LogCluster.Simulation.Transactions;
 namespace LogCluster.Simulation.Tests;
 
 /// <summary>
-/// No planted mistake makes a circle of dependencies without another violation that is found first, so here is the search alone.
+/// No injected bug makes a circle of dependencies without another violation that is found first, so here is the search alone.
 /// </summary>
 [Trait("Category", "Smoke")]
 public sealed class DependencyCycleTests

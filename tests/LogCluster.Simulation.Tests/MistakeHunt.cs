@@ -6,7 +6,7 @@ using Xunit.Abstractions;
 namespace LogCluster.Simulation.Tests;
 
 /// <summary>
-/// Finds a seed that catches a planted mistake. <c>CaughtBy.txt</c> has the seeds that caught each mistake before. They run first, which
+/// Finds a seed that catches an injected bug. <c>CaughtBy.txt</c> has the seeds that caught each bug before. They run first, which
 /// saves most of the time. If such a seed catches nothing any more, all others run. LOGCLUSTER_UPDATE_SNAPSHOTS=1 writes the file again.
 /// </summary>
 internal static class MistakeHunt
@@ -18,7 +18,7 @@ internal static class MistakeHunt
     private static readonly string File = Path.Combine(Path.GetDirectoryName(Here())!, "CaughtBy.txt");
     private static readonly SortedDictionary<string, int> Known = Read();
 
-    /// <param name="runWithout">Runs the same seed without the mistake. It has to pass, or the seed has caught something else.</param>
+    /// <param name="runWithout">Runs the same seed without the bug. It has to pass, or the seed has caught something else.</param>
     public static void Catch(
         string mistake,
         Func<int, SimulationResult> run,

@@ -4,7 +4,7 @@ using Xunit.Abstractions;
 
 namespace LogCluster.Simulation.Tests;
 
-/// <summary>A simulator that never finds a violation proves nothing, so it must catch each planted mistake.</summary>
+/// <summary>A simulator that never finds a violation proves nothing, so it must catch each injected bug.</summary>
 public sealed class MistakeTests(ITestOutputHelper output)
 {
     public static TheoryData<string> Names => [.. MistakeList.All.Select(mistake => mistake.Name)];

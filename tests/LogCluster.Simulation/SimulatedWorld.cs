@@ -76,7 +76,7 @@ public sealed class SimulatedWorld
     public bool KeepTrace { get; init; }
 
     /// <summary>
-    /// False where a planted mistake is for another checker, which <see cref="Reloads.ReloadCheck"/> would often forestall.
+    /// False where an injected bug is for another checker, which <see cref="Reloads.ReloadCheck"/> would often forestall.
     /// </summary>
     public bool ChecksReloads { get; init; } = true;
 
@@ -185,7 +185,7 @@ public sealed class SimulatedWorld
     }
 
     /// <summary>
-    /// Simulates a thread that takes time for a change: everything else goes on before the running code continues. That may hold locks,
+    /// Simulates a thread that takes time for a change: everything else continues before the running code continues. That may hold locks,
     /// which stop no other code here. So <paramref name="mayGoOn"/> says before each event whether the node could do without them. The
     /// nemesis waits, because the code of a dead node would continue.
     /// </summary>

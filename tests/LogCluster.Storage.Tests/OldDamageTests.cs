@@ -188,7 +188,7 @@ public sealed class OldDamageTests
         using var scrub = LogScrub.Run(test.Log, damaged.Add).GetEnumerator();
         Assert.True(scrub.MoveNext() && scrub.MoveNext());
 
-        // The scrub goes on when the truncation has removed the epoch of the last batch, while readers still see that batch.
+        // The scrub continues when the truncation has removed the epoch of the last batch, while readers still see that batch.
         Task? rest = null;
         Thread? scrubber = null;
         test.Disk.Faults.Unreadable = _ =>

@@ -15,7 +15,7 @@ public sealed class ProvenRewriteTests
     private static readonly Dictionary<string, Func<byte[][], IEnumerable<byte[]>>> Changes = new()
     {
         ["a batch is missing"] = batches => batches.Where((_, index) => index != 1),
-        ["the next batch is in the place of another"] = batches => [batches[0], batches[2], .. batches[2..]],
+        ["the next batch is in place of another"] = batches => [batches[0], batches[2], .. batches[2..]],
         ["the end is missing"] = batches => batches[..^1],
         ["a batch has the records of another"] = batches => [batches[0], [.. batches[1][..8], .. batches[2][8..]], .. batches[2..]],
         ["a bit has flipped"] = batches =>

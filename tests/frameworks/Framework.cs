@@ -20,7 +20,7 @@ internal sealed record Framework(string Name, string[] Command, string[] Events,
         new("nestjs", ["node", Script("nest-application.cjs")], [Published, Replied, Refused]),
     ];
 
-    /// <summary>The events for which RabbitMQ needs its plug-in for delays.</summary>
+    /// <summary>The events for which RabbitMQ needs its plugin for delays.</summary>
     public string[] NeedPlugIn { get; private init; } = [];
 
     private static string[] Own(string name) => [Environment.ProcessPath!, "application", name];

@@ -6,7 +6,7 @@ namespace LogCluster.LoadGenerator.Clusters;
 
 /// <summary>
 /// Measures the cost of replication on three nodes, and the time that a partition has no leader, for LogCluster and then for Kafka:
-/// throughput and CPU, latency at a fixed rate, fail-over, a rolling restart, catching up, and an idle cluster.
+/// throughput and CPU, latency at a fixed rate, failover, a rolling restart, catching up, and an idle cluster.
 /// </summary>
 internal static class ClusterSuite
 {

@@ -30,7 +30,7 @@ internal static partial class SmallBatchSuite
         ("99 %, whole ms", "F0", figures => figures.TailMs)
     );
 
-    /// <param name="args">The number of nodes, and the records a second.</param>
+    /// <param name="args">The number of nodes, and the records per second.</param>
     public static async Task<int> RunAsync(SuiteOptions options, string[] args)
     {
         var nodes = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : 3;

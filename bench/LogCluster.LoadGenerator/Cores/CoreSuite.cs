@@ -31,7 +31,7 @@ internal static class CoreSuite
         List<int> counts = [1];
         while (counts[^1] < Environment.ProcessorCount)
             counts.Add(Math.Min(2 * counts[^1], Environment.ProcessorCount));
-        Console.WriteLine($"| load | records a second on {string.Join(", ", counts)} cores | kB written each | shares of a node's CPU |");
+        Console.WriteLine($"| load | records per second on {string.Join(", ", counts)} cores | kB written each | shares of a node's CPU |");
         Console.WriteLine("|---|---|---|---|");
         foreach (var load in names is [] ? Loads : names.Select(name => Loads.Single(known => known.Name == name)))
         {

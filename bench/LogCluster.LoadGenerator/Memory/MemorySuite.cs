@@ -79,7 +79,7 @@ internal static class MemorySuite
         double Growth(string name) => metrics[name] - metricsBefore[name];
     }
 
-    /// <summary>About a hundred records a second, one at a time.</summary>
+    /// <summary>About a hundred records per second, one at a time.</summary>
     private static async Task ProduceQuietlyAsync(TimeSpan duration, Latencies latencies)
     {
         using var client = await CrowdClient.ConnectAsync(Port);

@@ -99,14 +99,14 @@ internal static class NeighborSuite
             );
     }
 
-    /// <summary>About a hundred messages a second, one at a time. Each is timed until it is both confirmed and delivered.</summary>
+    /// <summary>About a hundred messages per second, one at a time. Each is timed until it is both confirmed and delivered.</summary>
     private static async Task<Latencies> ServeQuietlyAsync(AmqpSocket client, TimeSpan duration)
     {
         var (latencies, message, deliveredCount) = (new Latencies(), AmqpSocket.Template(Quiet, bodyBytes: 1_000), client.PublishedCount);
         client.OnDelivery = delivery =>
         {
             if (delivery.Number != deliveredCount++)
-                throw new IOException($"The quiet tenant got message {delivery.Number} in the place of {deliveredCount - 1}.");
+                throw new IOException($"The quiet tenant got message {delivery.Number} in place of {deliveredCount - 1}.");
             client.Acknowledge(delivery);
         };
         for (var clock = Stopwatch.StartNew(); clock.Elapsed < duration; await Task.Delay(10))

@@ -4,7 +4,7 @@ using Confluent.Kafka;
 
 namespace LogCluster.LoadGenerator.Scale;
 
-/// <summary>Measures the load of a large registry, a look-up in it, and what the check of ids costs a producer. Prints Markdown.</summary>
+/// <summary>Measures the load of a large registry, a lookup in it, and what the check of ids costs a producer. Prints Markdown.</summary>
 internal static class SchemaSuite
 {
     private const int Port = 24_792;
@@ -31,7 +31,7 @@ internal static class SchemaSuite
         var times = new List<double>();
         while (times.Count < LookUpCount)
             times.Add((await LookUpAsync(http, Random.Shared.Next(1, SchemaCount))).TotalMilliseconds);
-        Console.WriteLine($"| a look-up by id, at the median | 1 ms | {MedianOf(times):F2} ms |");
+        Console.WriteLine($"| a lookup by id, at the median | 1 ms | {MedianOf(times):F2} ms |");
 
         await Harness.Clients.StockClient.CreateAsync(node.Bootstrap, "plain");
         await Harness.Clients.StockClient.CreateAsync(node.Bootstrap, "topic1", "schema.validation.value=id");

@@ -57,7 +57,7 @@ internal sealed class TailConsumer
             }
             catch (ConsumeException e) when (e.Error.Code == ErrorCode.UnknownTopicOrPart)
             {
-                // It asked a node that had not heard of the new topic, and will ask again.
+                // It asked a node that had not heard of the new topic, and will retry.
             }
         }
     }

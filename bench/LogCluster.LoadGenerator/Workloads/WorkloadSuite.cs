@@ -71,7 +71,7 @@ internal static class WorkloadSuite
     }
 
     /// <summary>
-    /// Measures how many records a second a cluster takes from the producers and gives to each group. Returns the workload at a share of
+    /// Measures how many records per second a cluster takes from the producers and gives to each group. Returns the workload at a share of
     /// that rate.
     /// </summary>
     private static async Task<Workload> AtPercentOfAsync(MeasuredCluster cluster, Workload workload, int percent)
@@ -88,7 +88,7 @@ internal static class WorkloadSuite
         );
         var fullRate = workload.Groups == 0 ? figures.RecordsIn : Math.Min(figures.RecordsIn, figures.RecordsOut / workload.Groups);
         var rate = (int)(fullRate * percent / 100);
-        await Console.Error.WriteLineAsync($"{cluster.Name} holds {fullRate:F0} records a second; {percent} % of that are {rate}.");
+        await Console.Error.WriteLineAsync($"{cluster.Name} holds {fullRate:F0} records per second; {percent} % of that are {rate}.");
         return workload with { Name = $"{workload.Name}-at-{percent}-percent", RecordsPerSecond = rate };
     }
 

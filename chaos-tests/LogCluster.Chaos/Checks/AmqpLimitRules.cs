@@ -22,7 +22,7 @@ internal static class AmqpLimitRules
             select violation;
     }
 
-    /// <summary>All publishers must have ended. No fault takes power, and a busy machine causes fail-overs of its own.</summary>
+    /// <summary>All publishers must have ended. No fault takes power, and a busy machine causes failovers of its own.</summary>
     public static List<QueueHistory> Replay(IReadOnlyCollection<HistoryEvent> events)
     {
         var queues = events

@@ -3,8 +3,8 @@ using LogCluster.Chaos.Histories;
 namespace LogCluster.Chaos.Checks;
 
 /// <summary>
-/// The promises of durable AMQP queues. Each queue has one publisher, which numbers its messages and repeats none, and one consumer at a
-/// time. No rule asks when a fail-over happened, because a busy machine causes some of its own.
+/// The guarantees of durable AMQP queues. Each queue has one publisher, which numbers its messages and repeats none, and one consumer at a
+/// time. No rule asks when a failover happened, because a busy machine causes some of its own.
 /// </summary>
 internal static class AmqpQueueRules
 {

@@ -2,7 +2,7 @@ using LogCluster.Chaos.Histories;
 
 namespace LogCluster.Chaos.Checks;
 
-/// <summary>The promises of a queue and of an exchange.</summary>
+/// <summary>The guarantees of a queue and of an exchange.</summary>
 internal static class DeliveryRules
 {
     public static IEnumerable<string> OfQueue(History history) =>

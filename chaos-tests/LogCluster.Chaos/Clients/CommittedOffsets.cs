@@ -3,7 +3,7 @@ using LogCluster.Chaos.Histories;
 
 namespace LogCluster.Chaos.Clients;
 
-/// <summary>Asks again and again for the committed offsets of a group, without being a member, until it is disposed.</summary>
+/// <summary>Polls repeatedly for the committed offsets of a group, without being a member, until it is disposed.</summary>
 internal sealed class CommittedOffsets : IAsyncDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);

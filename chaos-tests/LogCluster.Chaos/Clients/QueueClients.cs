@@ -3,7 +3,7 @@ using LogCluster.Chaos.Histories;
 
 namespace LogCluster.Chaos.Clients;
 
-/// <summary>A producer and the workers of a queue with order by key, back-off and dead letters, which only LogCluster has.</summary>
+/// <summary>A producer and the workers of a queue with order by key, backoff and dead letters, which only LogCluster has.</summary>
 internal sealed class QueueClients : IAsyncDisposable
 {
     private readonly string _bootstrap;

@@ -57,7 +57,7 @@ internal sealed class RecordReader : IAsyncDisposable
         }
         catch (ConsumeException)
         {
-            // It goes on by itself. If it does not, the checker notices that it waits for records.
+            // It continues by itself. If it does not, the checker notices that it waits for records.
             return null;
         }
     }

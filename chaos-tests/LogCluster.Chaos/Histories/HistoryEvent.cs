@@ -199,5 +199,5 @@ internal sealed record NodeEnded(int Node, long AtMs, int ExitCode) : HistoryEve
 /// <summary>A node logged that a part of it failed unexpectedly, although no fault of its disk explains it.</summary>
 internal sealed record FailureReported(int Node, long AtMs, string Line) : HistoryEvent;
 
-/// <summary>The trial could not go on.</summary>
+/// <summary>The trial could not continue.</summary>
 internal sealed record Interrupted(long AtMs, string Reason) : HistoryEvent;

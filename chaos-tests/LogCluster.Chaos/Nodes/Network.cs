@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace LogCluster.Chaos.Nodes;
 
 /// <summary>
-/// A network with a namespace for each node, joined by a bridge. The clients are in the namespace of this process. Without the right to
-/// create namespaces all nodes share the loopback device, and the network cannot be disturbed. The kernel removes it when this process
+/// A network with a namespace for each node, joined by a bridge. The clients are in the namespace of this process. Without the permission
+/// to create namespaces all nodes share the loopback device, and the network cannot be disturbed. The kernel removes it when this process
 /// ends. Not thread-safe.
 /// </summary>
 internal sealed class Network
@@ -27,7 +27,7 @@ internal sealed class Network
         var network = new Network([.. Enumerable.Range(1, nodes)]);
         if (!IsIsolated)
             return network;
-        // After a cut ends, connections go on within a second. Older kernels lack the setting, and there it takes longer.
+        // After a cut ends, connections continue within a second. Older kernels lack the setting, and there it takes longer.
         const string QuickRetries = "sysctl -qw net.ipv4.tcp_rto_max_ms=1000 2>/dev/null || true";
         await ShellAsync(
             $"ip link set lo up; ip link add bridge0 type bridge; ip addr add {AddressOf(Clients)}/24 dev bridge0; "

@@ -9,7 +9,7 @@ namespace LogCluster.Chaos.Reports;
 /// Prints a line for each trial and writes <c>report.txt</c> and <c>report.html</c>. It deletes the files of a trial without a violation.
 /// Not thread-safe.
 /// </summary>
-/// <param name="mistake">The mistake that our nodes have on purpose; empty without one.</param>
+/// <param name="mistake">The bug that our nodes have on purpose; empty without one.</param>
 internal sealed class Report(string directory, string mistake)
 {
     private const int FindingsShownMax = 10;

@@ -13,7 +13,7 @@ internal class Amqp : Scenario
 
     public override string[] Settings => [$"amqp.listeners=PLAINTEXT://{Node.AddressMark}:{Node.AmqpPort}"];
 
-    /// <summary>They take the place of Kafka's clients.</summary>
+    /// <summary>They take the place of Kafka clients.</summary>
     public virtual Task<ITrialClients> StartClientsAsync(Cluster cluster, HistoryWriter history) => RabbitClients.StartAsync(history);
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)

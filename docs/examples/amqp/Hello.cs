@@ -3,7 +3,7 @@ using RabbitMQ.Client;
 
 namespace Patterns;
 
-/// <summary>One message through one queue. The queue is durable, so Kafka's clients find the message in the topic of that name.</summary>
+/// <summary>One message through one queue. The queue is durable, so Kafka clients find the message in the topic of that name.</summary>
 internal static class Hello
 {
     public static async Task RunAsync(IConnection connection)

@@ -1,5 +1,5 @@
 # Clients connect to localhost:9092 from the host, and to kafka:9092 from other services.
-# RabbitMQ's clients use port 5672, and its management API is on 15672. The schema registry is on 8081.
+# RabbitMQ clients use port 5672, and its management API is on 15672. The schema registry is on 8081.
 # The console is at http://localhost:9292. With OIDC_ISSUER set, it asks for a login through OpenID Connect.
 name: logcluster-one-node
 services:

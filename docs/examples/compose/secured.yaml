@@ -12,7 +12,7 @@ x-node: &node
   environment:
     LOGCLUSTER_BOOTSTRAP: node1:9092,node2:9092,node3:9092
     LOGCLUSTER_COMMAND_CONFIG: secure/admin.properties
-    LOGCLUSTER_AMQP_LISTENERS: CLIENT://:5671 # RabbitMQ's clients get the same TLS and users
+    LOGCLUSTER_AMQP_LISTENERS: CLIENT://:5671 # RabbitMQ clients get the same TLS and users
     LOGCLUSTER_CONSOLE_LISTENER: https://:9292
     LOGCLUSTER_CONSOLE_NAME: secured
     LOGCLUSTER_CONSOLE_OIDC_ISSUER: ${OIDC_ISSUER:-}

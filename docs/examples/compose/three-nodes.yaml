@@ -1,5 +1,5 @@
 # Clients connect to localhost:9092 from the host, where node1 is the gateway to all three, and to port 19092 of the nodes from other services.
-# RabbitMQ's clients connect to any of localhost:5672, 5673 and 5674, and to port 5672 of the nodes.
+# RabbitMQ clients connect to any of localhost:5672, 5673 and 5674, and to port 5672 of the nodes.
 # The schema registry is at http://localhost:8081, 8082 and 8083, and on port 8081 of the nodes.
 # The consoles are at http://localhost:9292, 9293 and 9294. With OIDC_ISSUER set, they ask for a login through OpenID Connect.
 name: logcluster-three-nodes

@@ -32,7 +32,7 @@ internal static class Outbox
         using var host = await new HostBuilder()
             .UseWolverine(options =>
             {
-                // This program has no handlers, so it needs no compiler at run time.
+                // This binary has no handlers, so it needs no compiler at run time.
                 options.CodeGeneration.TypeLoadMode = TypeLoadMode.Static;
                 options.Durability.Mode = DurabilityMode.Solo;
                 options.PersistMessagesWithSqlite(database.ConnectionString);

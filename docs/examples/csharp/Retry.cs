@@ -1,6 +1,6 @@
 namespace Recipes;
 
-/// <summary>A failed message waits in an exchange, twice as long each time, while the group goes on with the others.</summary>
+/// <summary>A failed message waits in an exchange, twice as long each time, while the group continues with the others.</summary>
 internal static class Retry
 {
     public static async Task RunAsync(Cluster cluster)

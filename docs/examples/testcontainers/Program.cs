@@ -1,4 +1,4 @@
-// Runs the compat image in Testcontainers' Kafka module, in the place of each vendor's image. Usage: dotnet run IMAGE
+// Runs the compat image in Testcontainers' Kafka module, in place of each vendor's image. Usage: dotnet run IMAGE
 using Confluent.Kafka;
 using Testcontainers.Kafka;
 

@@ -205,7 +205,7 @@ public sealed partial class RegistryService
     /// <summary>Makes one attempt to serve a request. Returns null if the topic cannot be read or created.</summary>
     private async Task<RegistryReply?> TryServeAsync(Caller caller, RegistryCall call)
     {
-        // So consumers go on while the topic has no leader.
+        // So consumers continue while the topic has no leader.
         if (
             _cache.UseRecent() is { } recent
             && Open(caller, call, recent) is var quick

@@ -32,6 +32,6 @@ public enum RemovalCause
     /// <summary>A queue, an exchange or a share coordinator has trimmed its own log.</summary>
     Done = 5,
 
-    /// <summary>Finished messages of a queue went before their time, to keep the disk from filling up.</summary>
+    /// <summary>Acknowledged messages of a queue went before their time, to keep the disk from filling up.</summary>
     Space = 6,
 }

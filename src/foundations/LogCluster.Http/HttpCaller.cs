@@ -10,8 +10,8 @@ using Microsoft.AspNetCore.Http.Features;
 namespace LogCluster.Http;
 
 /// <summary>
-/// Tells who sent an HTTP request: the user that has logged in, else that of the connection's certificate, else anonymous. A password may
-/// come in a header or from a form; the server's <see cref="IHttpLogin"/> checks both.
+/// Tells who sent an HTTP request: the user that has authenticated, else that of the connection's certificate, else anonymous. A password
+/// may come in a header or from a form; the server's <see cref="IHttpLogin"/> checks both.
 /// </summary>
 public static class HttpCaller
 {
@@ -24,7 +24,7 @@ public static class HttpCaller
     public static PeerAddress PeerOf(HttpContext context) =>
         SocketNetwork.AddressOf(new IPEndPoint(context.Connection.RemoteIpAddress!, context.Connection.RemotePort));
 
-    /// <summary>Asks for a Basic login.</summary>
+    /// <summary>Asks for a Basic authentication.</summary>
     public static void Challenge(HttpResponse response, string realm = OwnRealm)
     {
         response.StatusCode = StatusCodes.Status401Unauthorized;
@@ -77,7 +77,7 @@ public static class HttpCaller
 /// <summary>Checks the passwords of those who call over HTTP. Thread-safe.</summary>
 public interface IHttpLogin
 {
-    /// <summary>False if there is no user that could log in.</summary>
+    /// <summary>False if there is no user that could authenticate.</summary>
     bool HasUsers { get; }
 
     /// <param name="aborted">Ends the wait for the check with a refusal.</param>

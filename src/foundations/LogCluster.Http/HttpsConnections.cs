@@ -22,7 +22,7 @@ public sealed class HttpsConnections(TlsServer tls, Action<PeerAddress, string> 
         {
             await using var deadline = new Timer(_ => connection.Abort(), null, HandshakeMax, Timeout.InfiniteTimeSpan);
             var first = await plain.Input.ReadAsync(CancellationToken.None);
-            // A probe of the port is no failed login.
+            // A probe of the port is no failed authentication.
             if (first.Buffer.IsEmpty)
                 return;
             plain.Input.AdvanceTo(first.Buffer.Start);

@@ -6,8 +6,8 @@ namespace LogCluster.Networking;
 
 /// <summary>
 /// Connects to the first of several addresses that accepts (Happy Eyeballs, RFC 8305). The next attempt starts when one fails, or after a
-/// short delay, while the earlier ones go on. The first connection wins; the other attempts are cancelled, and closed if they succeed all
-/// the same. Used once.
+/// short delay, while the earlier ones continue. The first connection wins; the other attempts are cancelled, and closed if they succeed
+/// all the same. Used once.
 /// </summary>
 internal sealed class AddressRace<T>(Func<string, CancellationToken, Task<T>> connect, TimeProvider time)
     where T : class, IDisposable
@@ -19,7 +19,7 @@ internal sealed class AddressRace<T>(Func<string, CancellationToken, Task<T>> co
     private readonly Mailbox<Outcome?> _events = new();
 
     /// <summary>If all attempts fail, throws the failure of one. A refusal comes first, because it says the most.</summary>
-    /// <param name="addresses">At least one, the best first. Read before each attempt, so a late look-up can add more.</param>
+    /// <param name="addresses">At least one, the best first. Read before each attempt, so a late lookup can add more.</param>
     public async Task<(string Address, T Connection)> RunAsync(Func<IEnumerable<string>> addresses, CancellationToken cancellation)
     {
         var delay = TimeSpan.FromMilliseconds(AttemptDelayMs);

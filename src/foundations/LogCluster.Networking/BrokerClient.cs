@@ -15,7 +15,7 @@ public sealed class BrokerClient : IDisposable
     /// <summary>The limit of pending requests; the next one waits. Far above what a fetcher or producer needs.</summary>
     public const int InFlightMax = 256;
 
-    /// <summary>The part of a session after which the next request logs in again (KIP-368).</summary>
+    /// <summary>The part of a session after which the next request authenticates again (KIP-368).</summary>
     private const double RenewalShare = 0.8;
 
     /// <summary>The timeout of a new login that comes before a request without a timeout.</summary>
@@ -33,7 +33,9 @@ public sealed class BrokerClient : IDisposable
     private long _heardAt;
     private IOException? _broken;
 
-    /// <summary>The login that has to be repeated, and when. Null while no login is due at any time. Belongs to the turn to send.</summary>
+    /// <summary>
+    /// The login that has to be repeated, and when. Null while no authentication is due at any time. Belongs to the turn to send.
+    /// </summary>
     private (ILogin Login, long StartedAt, TimeSpan RenewAfter)? _session;
 
     /// <summary>Takes ownership of the channel.</summary>

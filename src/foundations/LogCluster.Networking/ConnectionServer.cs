@@ -24,7 +24,7 @@ public sealed partial class ConnectionServer(
     /// <summary>How long a connection on trial may be silent. A node sends its first request as soon as it has connected.</summary>
     private static readonly TimeSpan TrialMax = TimeSpan.FromSeconds(2);
 
-    /// <summary>A balancer sends its header as soon as it has connected.</summary>
+    /// <summary>A load balancer sends its header as soon as it has connected.</summary>
     private static readonly TimeSpan ProxyHeaderTimeMax = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();
@@ -182,7 +182,7 @@ public sealed partial class ConnectionServer(
         catch (Exception e)
         {
             channel.Dispose();
-            // The health check of a balancer just closes its connection.
+            // The health check of a load balancer just closes its connection.
             if (e is InvalidFrameException)
                 LogConnectionRefused(channel.Remote, e.Message);
             else if (e is not IOException)

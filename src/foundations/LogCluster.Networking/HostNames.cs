@@ -3,7 +3,7 @@ using System.Net.Sockets;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// Connects to hosts by name, also while name servers are slow or down. A look-up outlives the caller that started it, so a retry finds
+/// Connects to hosts by name, also while name servers are slow or down. A lookup outlives the caller that started it, so a retry finds
 /// its result. Each new connection looks its name up again, because a host may have moved, but takes the last known addresses if that is
 /// slow or fails. Thread-safe.
 /// </summary>
@@ -16,7 +16,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
     /// <summary>A sound name server responds within this time. It is well below the grace periods of decision 0009.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>How long a result serves without another look-up, so that retries do not flood the name server.</summary>
+    /// <summary>How long a result serves without another lookup, so that retries do not flood the name server.</summary>
     private static readonly TimeSpan FreshTime = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _lock = new();
@@ -27,7 +27,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
         (await FindAsync(name, cancellation)).Addresses;
 
     /// <summary>
-    /// Connects to any address of a name. If a slow look-up later shows that the name no longer has that address, the connection is closed:
+    /// Connects to any address of a name. If a slow lookup later shows that the name no longer has that address, the connection is closed:
     /// it may lead to another machine. Throws <see cref="SocketException"/> or <see cref="OperationCanceledException"/>.
     /// </summary>
     /// <param name="connect">Connects to one numeric address, and throws the same.</param>
@@ -56,7 +56,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
             connection.Dispose();
     }
 
-    /// <summary>Starts a look-up if one is due, and waits for it: briefly if older addresses are known.</summary>
+    /// <summary>Starts a lookup if one is due, and waits for it: briefly if older addresses are known.</summary>
     private async Task<Entry> FindAsync(string name, CancellationToken cancellation)
     {
         Entry? entry;
@@ -78,7 +78,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
         }
         catch (OperationCanceledException)
         {
-            // The look-up goes on for the next caller.
+            // The lookup continues for the next caller.
         }
 
         return entry;
@@ -102,7 +102,7 @@ public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, 
         entry.LookedUpAt = time.GetTimestamp();
     }
 
-    /// <summary>The addresses of one name. At most one look-up of it runs at a time.</summary>
+    /// <summary>The addresses of one name. At most one lookup of it runs at a time.</summary>
     private sealed class Entry
     {
         public Task LookUp { get; set; } = Task.CompletedTask;

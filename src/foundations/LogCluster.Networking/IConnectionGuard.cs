@@ -9,7 +9,7 @@ namespace LogCluster.Networking;
 /// </summary>
 public interface IConnectionGuard
 {
-    /// <summary>Anonymous until a certificate or a login names the peer.</summary>
+    /// <summary>Anonymous until a certificate or authentication names the peer.</summary>
     Caller Caller { get; }
 
     /// <summary>
@@ -24,7 +24,7 @@ public interface IConnectionGuard
     /// <summary>Looks at a frame before the protocol gets it. Null lets the frame pass. The guard never disposes the frame.</summary>
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
 
-    /// <summary>False until the peer has logged in, and again once a review has ended its login.</summary>
+    /// <summary>False until the peer has authenticated, and again once a review has ended its login.</summary>
     bool IsAdmitted { get; }
 
     /// <summary>The login of an <see cref="ISessionProtocol"/>. The same user may repeat it, to prolong its session.</summary>

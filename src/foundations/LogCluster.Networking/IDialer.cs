@@ -55,7 +55,7 @@ public sealed record TlsHandshake(bool IsServer, Func<SslStream, Task> RunAsync)
     public Func<bool> IsUndecided { get; init; } = () => false;
 }
 
-/// <summary>A handshake or a login was refused, by either side. The message says why, and has no secret in it.</summary>
+/// <summary>A handshake or authentication was refused, by either side. The message says why, and has no secret in it.</summary>
 public sealed class LoginException(string message, Exception? cause = null) : IOException(message, cause)
 {
     /// <summary>For a wrong password: the name that the client gave, and whether such a user exists.</summary>

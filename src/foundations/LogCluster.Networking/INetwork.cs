@@ -122,7 +122,7 @@ public interface IFrameChannel : IDisposable
 /// <param name="ReceivedBytes">The received bytes of its body.</param>
 public readonly record struct IncomingFrame(int HeldBytes, int ReceivedBytes);
 
-/// <summary>The limits for frames of a peer that has not logged in.</summary>
+/// <summary>The limits for frames of a peer that has not authenticated.</summary>
 /// <param name="Budget">For all but small frames, so that strangers cannot take the memory of clients.</param>
 public sealed record FrameRestriction(int BytesMax, MemoryBudget Budget);
 

@@ -16,7 +16,7 @@ public interface IRequestProcessor
     /// </summary>
     bool IsFromNode(PooledBuffer frame, Connection connection) => false;
 
-    /// <summary>Whether a peer sends this request before its login, so that it cannot show yet whether the peer is a node.</summary>
+    /// <summary>Whether a peer sends this request before authentication, so that it cannot show yet whether the peer is a node.</summary>
     bool PrecedesLogin(PooledBuffer frame) => false;
 
     /// <summary>Whether this request still runs when its peer has closed a connection that a quota has muted.</summary>

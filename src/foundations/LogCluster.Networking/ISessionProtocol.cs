@@ -4,7 +4,7 @@ namespace LogCluster.Networking;
 
 /// <summary>
 /// A protocol in which both sides send when they like, such as AMQP. Its frames get no responses: a session pushes all that it sends. So
-/// the connection goes on reading while its peer does not read, is muted or is silent, and the session must bound these itself.
+/// the connection continues reading while its peer does not read, is muted or is silent, and the session must bound these itself.
 /// </summary>
 public interface ISessionProtocol
 {

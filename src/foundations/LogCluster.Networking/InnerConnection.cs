@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// A <see cref="Networking.Connection"/> without a socket, for a caller that is already logged in, such as over HTTP. It carries no
+/// A <see cref="Networking.Connection"/> without a socket, for a caller that is already authenticated, such as over HTTP. It carries no
 /// frames, but quotas can mute it like any other. Thread-safe.
 /// </summary>
 public sealed class InnerConnection : IFrameChannel, IRequestProcessor

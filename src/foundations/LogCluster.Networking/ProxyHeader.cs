@@ -49,7 +49,9 @@ public static class ProxyHeader
         return size <= BytesMax && begun.StartsWith(Signature) ? size - begun.Length : throw Malformed();
     }
 
-    /// <summary>The client in a complete header; null if the balancer speaks for itself, or its client has no address of TCP.</summary>
+    /// <summary>
+    /// The client in a complete header; null if the load balancer speaks for itself, or its client has no address of TCP.
+    /// </summary>
     public static IPEndPoint? ClientOf(ReadOnlySpan<byte> header) =>
         IsLine(header)
             ? OfLine(Encoding.ASCII.GetString(header[..^2]))

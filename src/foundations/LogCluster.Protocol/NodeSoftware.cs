@@ -4,7 +4,7 @@ using LogCluster.Rules;
 namespace LogCluster.Protocol;
 
 /// <summary>The program that a node runs, as its response to ApiVersions shows. Immutable.</summary>
-/// <param name="Version">Of Kafka only the first two numbers, and null for a release that is newer than this program knows.</param>
+/// <param name="Version">Of Kafka only the first two numbers, and null for a release that is newer than this binary knows.</param>
 public sealed record NodeSoftware(bool IsKafka, string? Version)
 {
     /// <summary>The first version of ApiVersions that lists all features. Kafka has it from 3.9 on.</summary>
@@ -27,7 +27,7 @@ public sealed record NodeSoftware(bool IsKafka, string? Version)
 
     public string Name => IsKafka ? "Kafka" : "LogCluster";
 
-    /// <summary>A request that every node of either program serves without a right and without a line in its log.</summary>
+    /// <summary>A request that every node of either binary serves without a permission and without a line in its log.</summary>
     public static ApiVersionsRequest NewRequest() =>
         new()
         {

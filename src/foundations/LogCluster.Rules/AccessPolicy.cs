@@ -49,17 +49,17 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
         SamplesOf(acls?.Of(caller, type)).Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
     /// <summary>
-    /// The names on which the caller's rights can differ, with one for all others that begin with this prefix. The caller has a right below
-    /// the prefix exactly if it has it on one of those that begin with it.
+    /// The names on which the caller's permissions can differ, with one for all others that begin with this prefix. The caller has a
+    /// permission below the prefix exactly if it has it on one of those that begin with it.
     /// </summary>
     public static IEnumerable<string> SamplesFor(AclSet? acls, Caller caller, ResourceType type, string prefix) =>
         SamplesOf(acls?.Of(caller, type)).Prepend(prefix + Unnamed);
 
-    /// <summary>Whether the caller may do this to every resource of the type. It takes a look-up for each ACL.</summary>
+    /// <summary>Whether the caller may do this to every resource of the type. It takes a lookup for each ACL.</summary>
     public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
-    /// <summary>A name for each set of names that these rules treat alike. A permission of AMQP is no right on a topic.</summary>
+    /// <summary>A name for each set of names that these rules treat alike. A permission of AMQP is no permission on a topic.</summary>
     private static IEnumerable<string> SamplesOf(IEnumerable<Acl>? rules) =>
         (rules ?? [])
             .Where(rule => !AmqpAclNames.Includes(rule))

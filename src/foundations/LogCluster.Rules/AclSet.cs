@@ -5,7 +5,7 @@ using LogCluster.Core.Security;
 namespace LogCluster.Rules;
 
 /// <summary>
-/// ACLs, indexed by caller and resource. A look-up meets only rules that name both, and allocates only if some rule names a network.
+/// ACLs, indexed by caller and resource. A lookup meets only rules that name both, and allocates only if some rule names a network.
 /// Immutable.
 /// </summary>
 public sealed class AclSet

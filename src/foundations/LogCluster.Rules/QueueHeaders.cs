@@ -44,7 +44,7 @@ public static class QueueHeaders
     public const string Action = "x-action";
     public const string CheckAttempt = "x-check-attempt";
 
-    /// <summary>The time to live of a record in a queue. Its readers compare bytes.</summary>
+    /// <summary>The TTL of a record in a queue. Its readers compare bytes.</summary>
     public static ReadOnlySpan<byte> TtlMs => "x-ttl-ms"u8;
 
     /// <summary>True for the headers that tell an exchange when a message is due.</summary>

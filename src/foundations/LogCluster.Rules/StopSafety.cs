@@ -7,7 +7,7 @@ namespace LogCluster.Rules;
 /// nodes return. Waiting does not help a partition that needs all of its replicas, or the only one: if that were a reason, no node of such
 /// a cluster could ever restart. It is an interruption instead. Immutable.
 /// </summary>
-/// <param name="Reasons">Why the node should go on running, a sentence each; empty if it may stop.</param>
+/// <param name="Reasons">Why the node should continue running, a sentence each; empty if it may stop.</param>
 /// <param name="Interruptions">The parts of the cluster that stop working while the node is down, a sentence each.</param>
 public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<string> Interruptions)
 {

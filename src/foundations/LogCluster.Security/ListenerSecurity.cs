@@ -6,13 +6,13 @@ using LogCluster.Security.Tls;
 
 namespace LogCluster.Security;
 
-/// <summary>The TLS and SASL settings of one listener, and its limits for clients before their login. Thread-safe.</summary>
+/// <summary>The TLS and SASL settings of one listener, and its limits for clients before authentication. Thread-safe.</summary>
 public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProvider Time)
 {
     /// <summary>The time that a peer has from the accept to the end of its login.</summary>
     public required TimeSpan LoginTimeMax { get; init; }
 
-    /// <summary>Delays the response to a failed login, which slows down guessing (KIP-306).</summary>
+    /// <summary>Delays the response to a failed authentication, which slows down guessing (KIP-306).</summary>
     public required TimeSpan RefusalDelay { get; init; }
 
     public required FrameRestriction BeforeLogin { get; init; }

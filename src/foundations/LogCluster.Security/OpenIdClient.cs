@@ -129,7 +129,7 @@ public sealed class OpenIdClient(OpenIdSettings settings, TimeProvider time)
 public sealed record OpenIdSettings(string Issuer, string ClientId, string? ClientSecret, IReadOnlyList<string> Scopes);
 
 /// <summary>
-/// One login under way. Its values all follow from a random secret that the browser keeps, so strangers cannot fill the server's memory.
+/// One login in progress. Its values all follow from a random secret that the browser keeps, so strangers cannot fill the server's memory.
 /// Immutable.
 /// </summary>
 public sealed record OpenIdAttempt(string Secret, string ReturnAddress)

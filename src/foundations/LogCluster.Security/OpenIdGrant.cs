@@ -22,7 +22,7 @@ public sealed class OpenIdGrant
     /// <summary>The user's id at the provider, which no other user can take.</summary>
     public string Subject => _tokens.Claim("sub")!;
 
-    /// <summary>A name to show. Users can often choose it, so no right may depend on it.</summary>
+    /// <summary>A name to show. Users can often choose it, so no permission may depend on it.</summary>
     public string DisplayName => _tokens.Claim("preferred_username") ?? _tokens.Claim("email") ?? Subject;
 
     /// <summary>Renews the token when half of its remaining time has passed. Returns false if it has expired nevertheless.</summary>

@@ -10,7 +10,7 @@ namespace LogCluster.Replication;
 /// <summary>
 /// Decides which parts of transactions a log accepts (KIP-890). Where the log does not know a transaction yet, its coordinator has to
 /// verify it first. A transaction that the coordinator does not know would never end, and read_committed consumers would wait behind it.
-/// Thread-safe, but an answer only holds as long as the caller keeps others from appending.
+/// Thread-safe, but a response only holds as long as the caller keeps others from appending.
 /// </summary>
 public sealed class TransactionVerification(PartitionLog log)
 {

@@ -1,6 +1,6 @@
 namespace Aspire.Hosting.ApplicationModel;
 
-/// <summary>The listener of a LogCluster node for RabbitMQ's clients.</summary>
+/// <summary>The listener of a LogCluster node for RabbitMQ clients.</summary>
 /// <param name="name">The name of the resource, and of its connection string.</param>
 /// <param name="parent">The node.</param>
 public sealed class LogClusterAmqpResource(string name, LogClusterResource parent)

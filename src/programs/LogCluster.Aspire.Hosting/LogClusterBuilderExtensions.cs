@@ -17,7 +17,7 @@ public static class LogClusterBuilderExtensions
     private const string ConsolePrefix = "LOGCLUSTER_LOGCLUSTER_CONSOLE_";
 
     /// <summary>
-    /// Adds a container with one node, without TLS or logins. Its data ends with it, unless you call <see cref="WithDataVolume"/>.
+    /// Adds a container with one node, without TLS or authentication. Its data ends with it, unless you call <see cref="WithDataVolume"/>.
     /// The web console is on the endpoint <c>console</c>.
     /// </summary>
     /// <param name="builder">The app host.</param>
@@ -85,11 +85,11 @@ public static class LogClusterBuilderExtensions
         return builder;
     }
 
-    /// <summary>Also serves RabbitMQ's clients, and its management API on the endpoint <c>management</c>. Call it once.</summary>
+    /// <summary>Also serves RabbitMQ clients, and its management API on the endpoint <c>management</c>. Call it once.</summary>
     /// <param name="builder">The LogCluster resource.</param>
     /// <param name="name">The name of the new resource, and of its connection string.</param>
     /// <param name="port">The port on the host; null for a free one.</param>
-    /// <returns>A resource that projects can reference in the place of RabbitMQ.</returns>
+    /// <returns>A resource that projects can reference in place of RabbitMQ.</returns>
     public static IResourceBuilder<LogClusterAmqpResource> AddAmqp(
         this IResourceBuilder<LogClusterResource> builder,
         [ResourceName] string name,

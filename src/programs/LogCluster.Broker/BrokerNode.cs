@@ -66,7 +66,7 @@ public sealed class BrokerNode(
 
     private ILogger Log => _logging.Of(LogArea.Node);
 
-    /// <summary>The version that the node states. A published program has a more exact one than its libraries.</summary>
+    /// <summary>The version that the node states. A published binary has a more exact one than its libraries.</summary>
     public string Version { get; init; } = typeof(BrokerNode).Assembly.GetName().Version!.ToString(3);
 
     /// <summary>HTTP requests may need it before the start.</summary>
@@ -120,11 +120,11 @@ public sealed class BrokerNode(
     /// <summary>The node is a broker, and below its limit of connections.</summary>
     public bool AcceptsConnections => _service?.AcceptsConnections == true;
 
-    /// <summary>Fails when the node cannot go on; never completes otherwise.</summary>
+    /// <summary>Fails when the node cannot continue; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
     /// <summary>
-    /// Fails with an <see cref="IOException"/> when a stop waits for a disk that does not answer; never completes otherwise.
+    /// Fails with an <see cref="IOException"/> when a stop waits for a disk that does not respond; never completes otherwise.
     /// </summary>
     public Task StopStuck => _stuck.Task;
 

@@ -188,8 +188,8 @@ internal sealed class BrokerService : IDisposable
     }
 
     /// <summary>
-    /// Closes the connections at once, and completes when no request is under way. Returns the epoch of this broker's last registration; -1
-    /// without one.
+    /// Closes the connections at once, and completes when no request is in progress. Returns the epoch of this broker's last registration;
+    /// -1 without one.
     /// </summary>
     public async Task<long> StopAsync()
     {

@@ -154,7 +154,7 @@ internal sealed partial class NodeReplicas : IDisposable
             await part.AbortWaitsAsync();
     }
 
-    /// <summary>Stops replication and all parts, after which nothing writes to a log. No request may be under way.</summary>
+    /// <summary>Stops replication and all parts, after which nothing writes to a log. No request may be in progress.</summary>
     public async Task StopAsync()
     {
         await Replication.StopAsync();

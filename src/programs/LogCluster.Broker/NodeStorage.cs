@@ -214,7 +214,9 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     /// other leaders. Runs until the storage is closed.
     /// </summary>
     /// <param name="notifyController">Called after a directory went offline.</param>
-    /// <param name="fail">Called with one sentence when the directory of the metadata log fails: the node cannot go on without it.</param>
+    /// <param name="fail">
+    /// Called with one sentence when the directory of the metadata log fails: the node cannot continue without it.
+    /// </param>
     public async Task HandleFailuresAsync(PartitionTable partitions, Action notifyController, Action<Exception> fail)
     {
         while (await _failed.WaitAsync())
@@ -297,7 +299,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 
     public void OnUnopened(TopicPartition partition, Exception fault)
     {
-        // An I/O error and damaged data have their own explanation; anything else is a defect of this program.
+        // An I/O error and damaged data have their own explanation; anything else is a defect of this binary.
         if (fault is IOException or InvalidDataException)
             LogReplicaUnopened(partition, fault.Message);
         else

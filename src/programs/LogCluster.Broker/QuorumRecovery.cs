@@ -14,7 +14,7 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// <c>logcluster recover-quorum</c>: makes a stopped controller the only one, after the majority of the controllers was lost for good.
+/// <c>logcluster recover-quorum</c>: makes a stopped controller the only one, after the majority of the controllers was lost permanently.
 /// </summary>
 public static class QuorumRecovery
 {

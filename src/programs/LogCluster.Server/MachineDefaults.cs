@@ -28,8 +28,9 @@ internal sealed partial record MachineDefaults(int Cores, long HeapBytes)
         Fetchers > 1 ? config.WithDefault("num.replica.fetchers", $"{Fetchers}", $"default of a node with {Cores} cores") : config;
 
     /// <summary>
-    /// The collector reads its settings only at the start of a process. So this replaces the program by itself, with one more variable and
-    /// the same process id. It returns if there is nothing to set, the operator has set the variable, or the system refuses.
+    /// The collector reads its settings only at the start of a process. So this replaces the program by itself, with one more environment
+    /// variable and the same process id. It returns if there is nothing to set, the operator has set the environment variable, or the
+    /// system refuses.
     /// </summary>
     public void RestartForCollector()
     {

@@ -8,7 +8,7 @@ using LogCluster.Testing.Machines;
 namespace LogCluster.Testing;
 
 /// <summary>
-/// Polls the available nodes until something is true. It uses the listener between brokers, which needs no login. Thread-safe.
+/// Polls the available nodes until something is true. It uses the listener between brokers, which needs no authentication. Thread-safe.
 /// </summary>
 internal sealed class ClusterWaits(IReadOnlyList<TestNode> nodes, TimeSpan timeout)
 {

@@ -30,7 +30,8 @@ public sealed class TestCluster : IAsyncDisposable
         string.Join(',', _nodes.Select(node => _setup.AddressesForContainers(node.Machine).Kafka));
 
     /// <summary>
-    /// The value for <c>schema.registry.url</c>, which works while any node is killed. It has no TLS. Users log in with their passwords.
+    /// The value for <c>schema.registry.url</c>, which works while any node is killed. It has no TLS. Users authenticate with their
+    /// passwords.
     /// </summary>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.UseSchemaRegistry"/> is not set.</exception>
     public string SchemaRegistryUrl => _registryUrl ?? throw new InvalidOperationException("Set TestClusterOptions.UseSchemaRegistry.");
@@ -96,8 +97,8 @@ public sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Everything that Confluent.Kafka or another client on librdkafka needs to connect: addresses, TLS and login. With it, a consumer
-    /// commits every 100 ms.
+    /// Everything that Confluent.Kafka or another client on librdkafka needs to connect: addresses, TLS and authentication. With it, a
+    /// consumer commits every 100 ms.
     /// </summary>
     /// <param name="user">
     /// One of <see cref="TestClusterOptions.Users"/>. Null for the super user, or else the first user, if there is one.
@@ -106,7 +107,7 @@ public sealed class TestCluster : IAsyncDisposable
     /// <exception cref="ArgumentException">There is no such user.</exception>
     public Dictionary<string, string> ClientConfig(string? user = null) => _setup.OfClient(BootstrapServers, user);
 
-    /// <summary>The address for RabbitMQ's clients, with the login. Any node serves any queue.</summary>
+    /// <summary>The address for RabbitMQ clients, with the login. Any node serves any queue.</summary>
     /// <param name="user">As for <see cref="ClientConfig"/>. A cluster without users takes guest.</param>
     /// <param name="node">Null for the first node.</param>
     /// <returns>For example <c>amqp://guest:guest@127.0.0.1:40124</c>.</returns>
@@ -199,7 +200,7 @@ public sealed class TestCluster : IAsyncDisposable
 
     /// <summary>
     /// Moves the time of day of all nodes forward. Delays, schedules, expiry, retention and the timeouts of open transactions react within
-    /// about a second. Sessions, locks and back-offs keep running in real time, so groups keep their members.
+    /// about a second. Sessions, locks and backoffs keep running in real time, so groups keep their members.
     /// </summary>
     /// <param name="step">From zero to 100 years.</param>
     /// <exception cref="ArgumentOutOfRangeException">The step is outside that range.</exception>

@@ -14,7 +14,7 @@ public sealed class TestClusterOptions
     /// <summary>Whether the cluster has a schema registry, at <see cref="TestCluster.SchemaRegistryUrl"/>.</summary>
     public bool UseSchemaRegistry { get; init; }
 
-    /// <summary>Passwords by user name. With any entry, clients must log in: with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN.</summary>
+    /// <summary>Passwords by user name. With any entry, clients must authenticate: with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN.</summary>
     public IDictionary<string, string> Users { get; } = new Dictionary<string, string>(StringComparer.Ordinal);
 
     /// <summary>

@@ -9,7 +9,7 @@ public static class ChecklistText
     /// <summary>The name that users see and type, such as <c>min-isr</c>.</summary>
     public static string NameOf(ChecklistItem point) => JsonNamingPolicy.KebabCaseLower.ConvertName($"{point}");
 
-    /// <summary>Says how the cluster stands on a point, and how to mend it. Without faults the remedy is null.</summary>
+    /// <summary>Says how the cluster stands on a point, and how to fix it. Without faults the remedy is null.</summary>
     public static (string Details, string? Remedy) Of(ChecklistItem point, IReadOnlyList<string> faults)
     {
         var (passed, failed, remedy) = SentencesOf(point, Excerpt.OfNames(faults));

@@ -61,7 +61,7 @@ public static class NearestWord
         return nearest is null ? "" : $" Did you mean {nearest}?";
     }
 
-    /// <summary>A word that goes on after what was typed is near, too.</summary>
+    /// <summary>A word that continues after what was typed is near, too.</summary>
     private static int Distance(string typed, string word) =>
         typed.Trim('-').Length >= 3 && word.StartsWith(typed, StringComparison.Ordinal) ? 1 : EditDistance.Between(typed, word);
 }

@@ -13,7 +13,7 @@ public static class QueueText
 {
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <summary>The verdict on a queue, or why there is none.</summary>
+    /// <summary>The status of a queue, or why there is none.</summary>
     public static VerdictText VerdictOf(QueueInfo queue)
     {
         var text = VerdictOnMessages(queue);

@@ -5,7 +5,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Wording;
 
-/// <summary>The verdict on a group in one sentence, and the command to try next, if there is one.</summary>
+/// <summary>The status of a group in one sentence, and the command to try next, if there is one.</summary>
 public sealed record VerdictText(string Sentence, string? Next)
 {
     public static VerdictText Of(DiagnosedGroup diagnosed)

@@ -79,7 +79,7 @@ public sealed class OneQueueTests : IDisposable
             var consumer = await channel.ConsumeAsync("tasks");
             await _node.Broker.Delay(TimeSpan.FromSeconds(5));
             Assert.Equal(HeldCount, channel.Pushes.Count);
-            // Expiry goes on behind them.
+            // Expiry continues behind them.
             await channel.CallAsync("basic.cancel", consumer);
             await _node.Broker.Delay(TimeSpan.FromSeconds(5));
             await channel.PublishAsync("", "tasks", "late", new() { ["expiration"] = "1" });

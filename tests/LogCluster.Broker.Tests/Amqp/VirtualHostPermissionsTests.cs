@@ -7,7 +7,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
-/// <summary>The user shop has no right until a test grants one.</summary>
+/// <summary>The user shop has no permission until a test grants one.</summary>
 public sealed class VirtualHostPermissionsTests : IDisposable
 {
     private const string Replies = "amq.rabbitmq.reply-to";

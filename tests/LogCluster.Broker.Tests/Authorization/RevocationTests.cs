@@ -10,8 +10,8 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 namespace LogCluster.Broker.Tests.Authorization;
 
 /// <summary>
-/// The access matrix over time. A user with all rights sets up each kind of standing work. Then it loses each right in turn, and we watch
-/// what still flows into the topic "out". A new kind of work needs a row here.
+/// The access matrix over time. A user with all permissions sets up each kind of standing work. Then it loses each permission in turn, and
+/// we watch what still flows into the topic "out". A new kind of work needs a row here.
 /// </summary>
 public sealed class RevocationTests : IDisposable
 {

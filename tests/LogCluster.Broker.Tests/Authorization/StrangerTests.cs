@@ -16,7 +16,7 @@ public sealed class StrangerTests
     private const string Secret = "secret";
     private const string Absent = "absent";
 
-    /// <summary>Those before a login.</summary>
+    /// <summary>Those before authentication.</summary>
     private static readonly ApiKey[] WithoutRule = [ApiKey.ApiVersions, ApiKey.SaslHandshake, ApiKey.SaslAuthenticate];
 
     /// <summary>These succeed, and list only what the caller may see. So do requests for all topics.</summary>

@@ -18,7 +18,7 @@ internal static class BackedUpCluster
     public static TestCluster WithBackup(int count, params (string Key, string Value)[] config) =>
         TestCluster.Combined(count, SettingsFor(count, config));
 
-    /// <summary>An empty cluster that has only the bucket of the source. Its clock goes on from the source's.</summary>
+    /// <summary>An empty cluster that has only the bucket of the source. Its clock continues from the source's.</summary>
     public static TestCluster Successor(this TestCluster source, int count, params (string Key, string Value)[] config)
     {
         var target = TestCluster.Seeded(12, count, SettingsFor(count, config));
@@ -74,7 +74,7 @@ internal static class BackedUpCluster
     public static async Task<BackupResponse.BackupStatus> StatusAsync(this TestCluster cluster) =>
         (await cluster.OperateAsync(BackupAction.Describe)).Status!;
 
-    /// <summary>Returns the time of a point that has everything up to now.</summary>
+    /// <summary>Returns the time of a restore point that has everything up to now.</summary>
     public static async Task<long> BackUpAsync(this TestCluster cluster, params string[] again)
     {
         var status = (await cluster.OperateAsync(BackupAction.BackUpNow, new() { Topics = [.. again] })).Status!;

@@ -5,7 +5,7 @@ using LogCluster.Simulation.Net;
 
 namespace LogCluster.Broker.Tests.Cluster;
 
-/// <summary>Firewalls, load balancers and name servers cost no healthy broker its place, and no fail-over its speed.</summary>
+/// <summary>Firewalls, load balancers and name servers cost no healthy broker its place, and no failover its speed.</summary>
 public sealed class AwkwardNetworkTests
 {
     private const int Broker = 4;

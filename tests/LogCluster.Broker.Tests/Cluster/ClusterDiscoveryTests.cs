@@ -106,7 +106,10 @@ public sealed class ClusterDiscoveryTests
     {
         ControllerResponse[] blank = [New(2), New(1), New(3)];
         Assert.Equal(new DiscoveredCluster(ClusterId: null), ClusterDiscovery.Decide(blank, new NodeId(1)).Found);
-        Assert.Equal("Node 1 is creating the cluster, which this node will then join.", ClusterDiscovery.Decide(blank, new NodeId(2)).WaitReason);
+        Assert.Equal(
+            "Node 1 is creating the cluster, which this node will then join.",
+            ClusterDiscovery.Decide(blank, new NodeId(2)).WaitReason
+        );
         Assert.Null(ClusterDiscovery.Decide(blank, NodeId.None).Found);
     }
 

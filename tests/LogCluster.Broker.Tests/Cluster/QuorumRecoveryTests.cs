@@ -8,7 +8,7 @@ using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Cluster;
 
-/// <summary>The majority of the controllers is lost for good, and the cluster goes on from the metadata log of the last one.</summary>
+/// <summary>The majority of the controllers is lost permanently, and the cluster continues from the metadata log of the last one.</summary>
 public sealed class QuorumRecoveryTests
 {
     private const string Metadata = "/data/__cluster_metadata-0";
@@ -105,7 +105,7 @@ public sealed class QuorumRecoveryTests
         Assert.Empty(cluster.Failures);
     }
 
-    /// <summary>The operator goes on without node 2.</summary>
+    /// <summary>The operator continues without node 2.</summary>
     [Fact]
     public void A_replica_that_returns_late_keeps_the_records_that_it_truncates()
     {

@@ -8,7 +8,7 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Broker.Tests.Cluster;
 
 /// <summary>
-/// Three nodes under one metadata quorum: any broker answers for the controller, and another controller goes on when one is gone.
+/// Three nodes under one metadata quorum: any broker answers for the controller, and another controller continues when one is gone.
 /// </summary>
 public sealed class SeveralControllersTests
 {

@@ -126,7 +126,7 @@ public sealed class TopicStressTests
         return acknowledged;
     }
 
-    /// <summary>The last moves may still be under way. A leader that commits one more record can also read all before it.</summary>
+    /// <summary>The last moves may still be in progress. A leader that commits one more record can also read all before it.</summary>
     private async Task<List<string>> ReadKeptAsync()
     {
         while (true)

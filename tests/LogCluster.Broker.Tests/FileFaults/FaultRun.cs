@@ -88,7 +88,7 @@ internal sealed class FaultRun(TestCluster cluster, int count, int victim, FileK
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {
-            // The process ends with this sentence; nothing of it must go on.
+            // The process ends with this sentence; nothing of it must continue.
             cluster.Machine(id).Exit();
             return e.Message.Contains('\n', StringComparison.Ordinal) || e.Message.Length == 0
                 ? $"NO SENTENCE: {e.Message}"

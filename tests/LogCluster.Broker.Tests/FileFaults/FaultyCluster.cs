@@ -79,7 +79,7 @@ internal sealed class FaultyCluster
             await DeleteFirstAsync(cluster);
             await cluster.Delay(TimeSpan.FromSeconds(5));
         });
-        // One crashes, and the others go on without it before they stop.
+        // One crashes, and the others continue without it before they stop.
         cluster.Kill(Victim);
         if (count > 1)
             cluster.Run(async () => await cluster.UntilInSyncAsync(1, "t", count - 1));

@@ -42,7 +42,7 @@ internal sealed class TopicClient(TestCluster cluster, string topic)
                 return null;
             if (read.ErrorCode != ErrorCode.None)
             {
-                // Behind damage there may be more: a consumer that is told to goes on there.
+                // Behind damage there may be more: a consumer that is told to continues there.
                 if (++offset <= LogEndMax)
                     continue;
                 return values.Count > 0 ? (values, aborted) : null;

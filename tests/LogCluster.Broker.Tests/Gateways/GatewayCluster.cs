@@ -11,7 +11,7 @@ internal static class GatewayCluster
 {
     public const string Topic = "t";
 
-    /// <summary>Runs a scenario with a client of the gateway of node 1. With an authorizer it logs in as admin.</summary>
+    /// <summary>Runs a scenario with a client of the gateway of node 1. With an authorizer it authenticates as admin.</summary>
     public static void Run(Func<TestCluster, TestConnection, Task> scenario, params (string Key, string Value)[] config) =>
         Run(_ => { }, scenario, config);
 

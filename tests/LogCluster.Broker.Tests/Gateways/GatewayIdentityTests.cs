@@ -14,7 +14,7 @@ public sealed class GatewayIdentityTests
     private const string Jaas =
         "org.apache.kafka.common.security.plain.PlainLoginModule required username=admin password=p user_admin=p user_shop=p;";
 
-    /// <summary>Nodes log in to each other as admin, and are anonymous only to the controllers.</summary>
+    /// <summary>Nodes authenticate to each other as admin, and are anonymous only to the controllers.</summary>
     private static readonly (string Key, string Value)[] WithLogins =
     [
         AclRequests.Closed,

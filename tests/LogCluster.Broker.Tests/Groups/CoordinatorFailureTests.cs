@@ -30,7 +30,7 @@ public sealed class CoordinatorFailureTests
         });
     }
 
-    /// <summary>A node alone has no other copy of the batch. It reports the damage at each start, and goes on behind it.</summary>
+    /// <summary>A node alone has no other copy of the batch. It reports the damage at each start, and continues behind it.</summary>
     [Fact]
     public void A_flipped_bit_in_the_offsets_topic_costs_only_the_commit_that_it_hits()
     {

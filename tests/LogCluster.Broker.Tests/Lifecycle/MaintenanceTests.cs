@@ -84,7 +84,7 @@ public sealed class MaintenanceTests
             disk.Faults.CapacityBytes -= free;
             await broker.Delay(TimeSpan.FromSeconds(1));
             Assert.Equal(ErrorCode.KafkaStorageError, (await connection.ProduceAsync("t", Batches.Of("b"))).ErrorCode);
-            // Reads, the controller and the groups go on.
+            // Reads, the controller and the groups continue.
             Assert.Equal(["a"], Batches.ValuesOf((await connection.CallAsync(Fetch(12, "t", Uuid.Zero, 0), version: 12)).Only().Records));
             await connection.CreateTopicAsync("u");
             await connection.FindCoordinatorAsync("g");

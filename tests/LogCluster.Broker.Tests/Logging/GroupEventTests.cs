@@ -76,11 +76,7 @@ public sealed class GroupEventTests
             StringComparison.Ordinal
         );
         var ended = broker.Log.FindLast(entry => entry.EventId == EventIds.GroupRebalanced)!.Message;
-        Assert.Contains(
-            $"joined; it waited for {dead}, which did not rejoin. Generation: 2, members: 1",
-            ended,
-            StringComparison.Ordinal
-        );
+        Assert.Contains($"joined; it waited for {dead}, which did not rejoin. Generation: 2, members: 1", ended, StringComparison.Ordinal);
     }
 
     private static Task<FindCoordinatorResponse> FindAsync(TestConnection connection) =>

@@ -10,7 +10,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 namespace LogCluster.Broker.Tests.Producing;
 
 /// <summary>
-/// A node writes for a user to a leader on another node. The nodes are super users, so only the user's rights can refuse.
+/// A node writes for a user to a leader on another node. The nodes are super users, so only the user's permissions can refuse.
 /// </summary>
 public sealed class ProduceRouterTests : IDisposable
 {

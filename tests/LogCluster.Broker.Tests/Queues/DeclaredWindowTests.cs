@@ -9,7 +9,7 @@ namespace LogCluster.Broker.Tests.Queues;
 
 /// <summary>
 /// Compares the <see cref="DeliveryWindow"/> of a declared queue with a model. The model searches a plain list for every decision. The
-/// queue has consumers and a member, and draws its priorities, time to live, delivery limit and length from the seed.
+/// queue has consumers and a member, and draws its priorities, TTL, delivery limit and length from the seed.
 /// </summary>
 public sealed class DeclaredWindowTests
 {

@@ -256,7 +256,7 @@ public sealed class DeliveryWindowTests
 
         public bool IsInherited { get; set; }
 
-        /// <summary>The end of its lock or of its back-off.</summary>
+        /// <summary>The end of its lock or of its backoff.</summary>
         public long UntilMs { get; set; }
     }
 

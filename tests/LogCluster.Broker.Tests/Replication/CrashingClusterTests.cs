@@ -6,7 +6,7 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.Replication;
 
 /// <summary>
-/// Three real nodes that are killed, lose power and stand still, one at a time, while a producer with acks=all goes on: what was
+/// Three real nodes that are killed, lose power and stand still, one at a time, while a producer with acks=all continues: what was
 /// acknowledged is at its offset on all three at the end.
 /// </summary>
 public sealed class CrashingClusterTests

@@ -100,7 +100,7 @@ public sealed class ReplicaRecoveryTests
                 await ProduceSomewhereAsync(cluster, 1, partition);
             }
 
-            // The node goes on meanwhile: it serves what it has, and follows the metadata.
+            // The node continues meanwhile: it serves what it has, and follows the metadata.
             Assert.False(cluster.Node(2).Failed.IsFaulted);
             Assert.Equal(2, (await cluster.DescribeAsync(2, "t")).IsrNodes.Count);
             cluster.Machine(2).Disk.Faults.IsFull = null;

@@ -11,7 +11,7 @@ internal static class AclRequests
 {
     public static (string Key, string Value) Closed => ("authorizer.class.name", AccessPolicy.ClassName);
 
-    /// <summary>A test without a login can begin here, and close resources by ACLs.</summary>
+    /// <summary>A test without authentication can begin here, and close resources by ACLs.</summary>
     public static (string Key, string Value)[] Open => [Closed, ("allow.everyone.if.no.acl.found", "true")];
 
     /// <summary>The super user admin, and the user shop. Both have the password p.</summary>

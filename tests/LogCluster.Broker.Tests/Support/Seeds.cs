@@ -10,7 +10,7 @@ internal static class Seeds
 
     public static void Pass(Action<Random> run) => Assert.Null(FirstFailure(run));
 
-    /// <summary>For a planted mistake: a comparison with the model has to fail.</summary>
+    /// <summary>For an injected bug: a comparison with the model has to fail.</summary>
     public static void Catch(Action<Random> run) => Assert.NotNull(FirstFailure(run));
 
     private static string? FirstFailure(Action<Random> run)

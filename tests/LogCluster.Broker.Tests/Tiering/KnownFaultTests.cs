@@ -76,7 +76,7 @@ public sealed class KnownFaultTests
         });
     }
 
-    /// <summary>Issue 470 of the plug-in.</summary>
+    /// <summary>Issue 470 of the plugin.</summary>
     [Fact]
     public void A_download_outlasts_the_fetches_that_time_out()
     {

@@ -200,7 +200,7 @@ public sealed class MishapTests
             await cluster.UntilAsync(() => cluster.SegmentCount() == 5);
             await cluster.Delay(TimeSpan.FromSeconds(1));
 
-            // Whichever partition the sweep meets first is refused for good.
+            // Whichever partition the sweep meets first is refused permanently.
             string? refused = null;
             cluster.Bucket.Faults = (key, _) =>
                 !SimulatedBucket.IsMarker(key) && (refused ??= Path.GetDirectoryName(key)) == Path.GetDirectoryName(key)

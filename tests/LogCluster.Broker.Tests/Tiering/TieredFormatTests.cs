@@ -17,7 +17,7 @@ using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Tests.Tiering;
 
-/// <summary>Our records and objects, beside those that Kafka 4.4 and Aiven's plug-in wrote.</summary>
+/// <summary>Our records and objects, beside those that Kafka 4.4 and Aiven's plugin wrote.</summary>
 public sealed class TieredFormatTests
 {
     private static readonly NodeId Broker = new(1);
@@ -77,7 +77,7 @@ public sealed class TieredFormatTests
         }
     }
 
-    /// <summary>The golden files have no compressed chunks, so this builds them by the plug-in's description of its format.</summary>
+    /// <summary>The golden files have no compressed chunks, so this builds them by the plugin's description of its format.</summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

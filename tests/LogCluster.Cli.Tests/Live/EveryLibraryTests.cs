@@ -8,7 +8,7 @@ using static LogCluster.Cli.Tests.Support.ClientHabits;
 namespace LogCluster.Cli.Tests.Live;
 
 /// <summary>
-/// The promises of exchanges, holds and queues, with each client library that has the feature, and with two of them mixed.
+/// The guarantees of exchanges, holds and queues, with each client library that has the feature, and with two of them mixed.
 /// </summary>
 public sealed class EveryLibraryTests(LiveBroker live) : IClassFixture<LiveBroker>
 {

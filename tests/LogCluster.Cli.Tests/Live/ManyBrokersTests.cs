@@ -196,7 +196,7 @@ public sealed class ManyBrokersTests(LiveCluster live) : IClassFixture<LiveClust
         );
         (await new Logctl(cluster.Nodes[0].Bootstrap).RunAsync("topics list --timeout 2")).Failed(1, cluster.Nodes[0].Bootstrap);
 
-        // A producer goes on with the next leader.
+        // A producer continues with the next leader.
         (await typed).Succeeded();
         Assert.Equal(Enumerable.Range(0, TypedLines).Select(i => $"{i}"), (await logctl.RunAsync("consume typed")).Succeeded().Lines);
     }

@@ -3,7 +3,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>What the tools and the node's pages make of standing work when rights change, and of forged dead letters.</summary>
+/// <summary>What the tools and the node's pages make of standing work when permissions change, and of forged dead letters.</summary>
 [Trait("Category", "Slow")]
 public sealed class OwnersTests
 {

@@ -46,7 +46,7 @@ public sealed class ScriptedIncidentTests
         await LoseMajorityAsync(cluster, logctl, controller);
     }
 
-    /// <summary>The member goes on with its heartbeats, but its application hangs.</summary>
+    /// <summary>The member continues with its heartbeats, but its application hangs.</summary>
     private async Task StallConsumerAsync(BrokerCluster cluster, Logctl logctl)
     {
         var config = new ConsumerConfig

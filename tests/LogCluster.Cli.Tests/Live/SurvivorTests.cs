@@ -41,7 +41,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
         );
     }
 
-    /// <summary>The bootstrap address has a name of its own, so the node's advertised one needs another slow look-up.</summary>
+    /// <summary>The bootstrap address has a name of its own, so the node's advertised one needs another slow lookup.</summary>
     [Fact]
     public async Task A_slow_name_server_hides_no_controller_and_silence_brings_no_advice_to_recover()
     {

@@ -10,7 +10,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>The coordinator sends its verdict on a group.</summary>
+/// <summary>The coordinator sends its status of a group.</summary>
 public sealed class VerdictTests
 {
     [Fact]

@@ -66,7 +66,7 @@ internal static class TransactionCalls
         calls.Add("after those timeouts", 0, Describe("timeouts"));
     }
 
-    /// <summary>A producer that names its epoch goes on with the next one (KIP-360).</summary>
+    /// <summary>A producer that names its epoch continues with the next one (KIP-360).</summary>
     private static void NextEpochs(CallList calls)
     {
         const string Id = "again";

@@ -4,7 +4,7 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Tests.Transactions;
 
 /// <summary>
-/// EndTxn in every state, for each outcome and epoch. The responses are those of Kafka 4.3.1, except while markers are under way.
+/// EndTxn in every state, for each outcome and epoch. The responses are those of Kafka 4.3.1, except while markers are in progress.
 /// </summary>
 public sealed class TransactionEndTests
 {

@@ -7,7 +7,7 @@ namespace LogCluster.Fuzz.Amqp;
 
 /// <summary>
 /// Sends odd methods and damaged frames of AMQP to a real node, on one connection for each seed. The node must respond to each, report no
-/// failure of its own, go on serving another connection, and in the end have forgotten them all.
+/// failure of its own, continue serving another connection, and in the end have forgotten them all.
 /// </summary>
 internal sealed class AmqpFuzzer(int port)
 {

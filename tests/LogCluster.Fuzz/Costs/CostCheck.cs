@@ -5,7 +5,7 @@ namespace LogCluster.Fuzz.Costs;
 
 /// <summary>
 /// Fails when a request costs a node memory or work out of proportion to its size. Each API gets a new <see cref="CrowdedNode"/> and all
-/// its <see cref="SwollenRequest"/>s, from a user without rights and from one with all. The node's own counters give the cost.
+/// its <see cref="SwollenRequest"/>s, from a user without permissions and from one with all. The node's own counters give the cost.
 /// <para>
 /// Memory shows at a size that cannot hurt the machine. CPU time is noisy there, so a slow request is sent again with ten times the
 /// entries, where work that grows with their square is a hundred times as much. These requests are small and do not wait;

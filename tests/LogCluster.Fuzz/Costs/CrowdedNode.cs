@@ -18,10 +18,10 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
 {
     public const string Topic = "t0";
 
-    /// <summary>Has every right.</summary>
+    /// <summary>Has every permission.</summary>
     public const string Admin = "admin";
 
-    /// <summary>Has a login, but no right.</summary>
+    /// <summary>Has a login, but no permission.</summary>
     public const string Stranger = "stranger";
 
     /// <summary>The log end offset of the topic's first partition.</summary>
@@ -57,7 +57,7 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
         return new CrowdedNode(nodes[0], api);
     }
 
-    /// <summary>Opens a connection that has logged in.</summary>
+    /// <summary>Opens a connection that has authenticated.</summary>
     public async Task<IFrameChannel> ConnectAsync(string user)
     {
         var channel = await Network.ConnectAsync(process.Clients, CancellationToken.None);

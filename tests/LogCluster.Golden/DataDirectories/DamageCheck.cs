@@ -15,7 +15,7 @@ internal static class DamageCheck
         return report;
     }
 
-    /// <summary>We also check indexes below the recovery point, so look-ups by timestamp still work.</summary>
+    /// <summary>We also check indexes below the recovery point, so lookups by timestamp still work.</summary>
     private static void CheckLookups(GoldenReport report, OpenedArchive archive, string undamaged)
     {
         var partition = new TopicPartition("bad-index-flushed", 0);

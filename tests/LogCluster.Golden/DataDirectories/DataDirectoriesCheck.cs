@@ -25,7 +25,7 @@ public sealed class DataDirectoriesCheck : IGoldenCheck
             yield return RecordsCheck.Run($"datadirs/{archive} records", opened);
             yield return RecordsCheck.RunCommitted($"datadirs/{archive} committed records", opened);
             yield return OffsetsCheck.RunPartitions($"datadirs/{archive} offsets", opened);
-            yield return OffsetsCheck.RunLookups($"datadirs/{archive} look-ups by time", opened);
+            yield return OffsetsCheck.RunLookups($"datadirs/{archive} lookups by time", opened);
             yield return OffsetsCheck.RunProducers($"datadirs/{archive} producers", opened);
             yield return OffsetsCheck.RunEpochs($"datadirs/{archive} leader epochs", opened);
             yield return GroupRecordsCheck.Run($"datadirs/{archive} group records", opened, Path.Combine(folder, expected));

@@ -5,7 +5,7 @@ using LogCluster.Golden.Batches;
 namespace LogCluster.Golden.DataDirectories;
 
 /// <summary>
-/// Compares look-ups with Kafka's responses: offsets of partitions, by timestamp and by leader epoch, and the state of producers.
+/// Compares lookups with Kafka's responses: offsets of partitions, by timestamp and by leader epoch, and the state of producers.
 /// </summary>
 internal static class OffsetsCheck
 {

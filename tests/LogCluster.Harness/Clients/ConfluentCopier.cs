@@ -4,7 +4,7 @@ namespace LogCluster.Harness.Clients;
 
 /// <summary>
 /// Copies the records of one topic to another, with librdkafka. Each transaction has some copies and the offsets of their originals, so the
-/// copy has every record once, whatever happens. Some transactions are aborted on purpose. After an error it goes on from the committed
+/// copy has every record once, whatever happens. Some transactions are aborted on purpose. After an error it continues from the committed
 /// offsets, as an application does. Derived classes see each step.
 /// </summary>
 public class ConfluentCopier(string bootstrap, string name, string from, string to) : IAsyncDisposable
@@ -36,7 +36,7 @@ public class ConfluentCopier(string bootstrap, string name, string from, string 
             }
             catch (KafkaException)
             {
-                // The producer cannot go on. The next one fences it, and aborts what it left open.
+                // The producer cannot continue. The next one fences it, and aborts what it left open.
             }
         }
     }
@@ -49,8 +49,8 @@ public class ConfluentCopier(string bootstrap, string name, string from, string 
             {
                 TransactionalId = name,
                 TransactionTimeoutMs = (int)TransactionTimeout.TotalMilliseconds,
-                // By default librdkafka 2.16 begins again with its first addresses when all brokers are away. It can then wait for good for
-                // a connection that it has given up.
+                // By default librdkafka 2.16 begins again with its first addresses when all brokers are away. It can then wait permanently
+                // for a connection that it has given up.
                 MetadataRecoveryStrategy = MetadataRecoveryStrategy.None,
                 // It looks for another coordinator of the group only when one of its connections opens or closes
                 // (confluentinc/librdkafka#5511).
@@ -149,7 +149,7 @@ public class ConfluentCopier(string bootstrap, string name, string from, string 
     }
 
     /// <summary>
-    /// The client can hang in this call for good, although every request has a limit of its own (confluentinc/librdkafka#5511). An
+    /// The client can hang in this call permanently, although every request has a limit of its own (confluentinc/librdkafka#5511). An
     /// application then has to replace it.
     /// </summary>
     private static void SendOffsets(

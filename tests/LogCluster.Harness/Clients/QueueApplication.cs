@@ -83,7 +83,7 @@ public sealed class QueueApplication : IAsyncDisposable
         return letters;
     }
 
-    /// <summary>The broken promises of a queue, in words.</summary>
+    /// <summary>The broken guarantees of a queue, in words.</summary>
     public static IEnumerable<string> Violations(
         IEnumerable<string> values,
         IEnumerable<(QueuedRecord Record, bool IsConfirmed)> seen,

@@ -50,7 +50,7 @@ public sealed class Balancer : IDisposable
         }
     }
 
-    /// <summary>The settings that make the listener ONE a gateway behind a balancer with this source.</summary>
+    /// <summary>The settings that make the listener ONE a gateway behind a load balancer with this source.</summary>
     public static string[] SettingsFor(string source) =>
         [
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,ONE:PLAINTEXT",

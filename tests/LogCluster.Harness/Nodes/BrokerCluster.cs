@@ -11,7 +11,7 @@ public sealed class BrokerCluster : IBrokers
 {
     public const string ClusterId = "bG9nY2x1c3Rlci10ZXN0cw";
 
-    /// <summary>The address from which a balancer connects. Clients have 127.0.0.1.</summary>
+    /// <summary>The address from which a load balancer connects. Clients have 127.0.0.1.</summary>
     public const string BalancerSource = "127.0.0.9";
 
     private readonly List<BrokerProcess> _nodes = [];
@@ -36,7 +36,7 @@ public sealed class BrokerCluster : IBrokers
 
     public string Bootstrap => _balancer?.Address ?? string.Join(',', Nodes.Select(node => node.Bootstrap));
 
-    /// <summary>The gateway of each node behind the balancer; none without one.</summary>
+    /// <summary>The gateway of each node behind the load balancer; none without one.</summary>
     public IReadOnlyList<string> Gateways => _balancer?.Gateways ?? [];
 
     public short ReplicationFactor => 3;

@@ -1,6 +1,6 @@
 namespace LogCluster.Harness.Processes;
 
-/// <summary>A separate file system that a test can fill. Without the right to mount it, the disk is never filled.</summary>
+/// <summary>A separate file system that a test can fill. Without the permission to mount it, the disk is never filled.</summary>
 public sealed class SmallDisk : IAsyncDisposable
 {
     private SmallDisk(string path, bool isMounted) => (Path, IsMounted) = (path, isMounted);

@@ -1,6 +1,6 @@
 namespace LogCluster.Interop.Amqp;
 
-/// <summary>RabbitMQ's clients, unchanged. The expected outputs are those of the same programs on RabbitMQ 4.2.</summary>
+/// <summary>RabbitMQ clients, unchanged. The expected outputs are those of the same programs on RabbitMQ 4.2.</summary>
 public sealed class AmqpClientTests(AmqpFixture node) : IClassFixture<AmqpFixture>
 {
     /// <summary>Confirms, a return, counts, a body of several frames, typed headers, prefetch, a requeue, a cancel and an error.</summary>

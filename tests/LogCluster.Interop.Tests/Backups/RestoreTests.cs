@@ -58,7 +58,7 @@ public sealed class RestoreTests
         Assert.Empty(expected["copies"].Except(copies, StringComparer.Ordinal));
         Assert.Equal(events.Take(copies.Count), copies.Take(events.Count), StringComparer.Ordinal);
 
-        // The group goes on from its restored position, and must leave no gap.
+        // The group continues from its restored position, and must leave no gap.
         await using var copier = new ConfluentCopier(target.Brokers.Bootstrap, "copier", "events", "copies").Start();
         await Wait.UntilAsync(() => !events.Except(ReadCommitted(target, "copies"), StringComparer.Ordinal).Any());
         foreach (var queue in new[] { "dead", "due" })

@@ -59,7 +59,7 @@ public sealed class GettingStartedTests
         return Assembly.Load(output.ToArray());
     }
 
-    /// <summary>The examples go on reading, so the program is killed after its first line.</summary>
+    /// <summary>The examples continue reading, so the program is killed after its first line.</summary>
     private static async Task<string?> FirstLineAsync(string program, params string[] arguments)
     {
         var start = new ProcessStartInfo(program, arguments)

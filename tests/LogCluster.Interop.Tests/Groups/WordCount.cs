@@ -138,7 +138,7 @@ internal sealed class WordCount(string bootstrap, string protocol, params string
         Assert.Equal(_words.CountBy(word => word, StringComparer.Ordinal).ToDictionary(StringComparer.Ordinal), _counts);
     }
 
-    /// <summary>The members and their tasks, as Kafka's own program prints them.</summary>
+    /// <summary>The members and their tasks, as Kafka's own tool prints them.</summary>
     public async Task<string[]> DescribeMembersAsync()
     {
         var output = await new Tool(

@@ -5,7 +5,7 @@ namespace LogCluster.Interop.Kubernetes;
 /// <summary>
 /// The Kubernetes of the tests: a <see cref="NamedCluster"/>, or else one of their own, which the program in KUBE_MINI runs on this
 /// machine. That one has three machines in three zones and Kubernetes' own control plane. Its kubelet runs containers as plain processes,
-/// with the published programs. Disposing ends it.
+/// with the published binaries. Disposing ends it.
 /// </summary>
 public sealed class KubernetesCluster : IAsyncLifetime
 {
@@ -84,7 +84,7 @@ public sealed class KubernetesCluster : IAsyncLifetime
         Environment.SetEnvironmentVariable("KUBECONFIG", Path.Combine(_directory, "kubernetes", "kubeconfig"));
     }
 
-    /// <summary>Copies both programs, and returns the entry for the list of images.</summary>
+    /// <summary>Copies both binaries, and returns the entry for the list of images.</summary>
     private string AddImage(string name, string server, string logctl)
     {
         var programs = Directory.CreateDirectory(Path.Combine(_directory, name)).FullName;

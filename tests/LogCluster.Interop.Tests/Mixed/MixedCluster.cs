@@ -109,7 +109,7 @@ internal sealed class MixedCluster : IAsyncDisposable
         await LedByAsync(Topic, leader);
     }
 
-    /// <summary>Assigns replicas with Kafka's own program. They may still have to copy the log.</summary>
+    /// <summary>Assigns replicas with Kafka's own tool. They may still have to copy the log.</summary>
     public async Task MoveAsync(params (string Topic, int Partition, int[] Replicas)[] moves)
     {
         var assigned = string.Join(
@@ -134,7 +134,7 @@ internal sealed class MixedCluster : IAsyncDisposable
         );
     }
 
-    /// <summary>Raises kraft.version to 1 with Kafka's own program, as soon as every voter has registered with the leader.</summary>
+    /// <summary>Raises kraft.version to 1 with Kafka's own tool, as soon as every voter has registered with the leader.</summary>
     public async Task UpgradeQuorumAsync()
     {
         var upgrade = KafkaTools.Run("features", "--bootstrap-server", Bootstrap, "upgrade", "--feature", "kraft.version=1");

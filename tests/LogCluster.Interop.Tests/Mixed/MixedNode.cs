@@ -29,7 +29,7 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
 
     private string PropertiesFile => Path.Combine(directory, "server.properties");
 
-    /// <summary>Writes the properties, and formats the data directory with Kafka's own program.</summary>
+    /// <summary>Writes the properties, and formats the data directory with Kafka's own tool.</summary>
     public async Task FormatAsync(string clusterId, string voters, int controllerPort)
     {
         await ConfigureAsync([

@@ -8,7 +8,7 @@ namespace LogCluster.Interop.Monitoring;
 
 /// <summary>
 /// Broken groups of librdkafka beside healthy ones that look broken, under a real Prometheus. Each reads the topic of its own name, in
-/// which partition 0 gets 20 records a second. Seconds stand for minutes.
+/// which partition 0 gets 20 records per second. Seconds stand for minutes.
 /// </summary>
 public sealed class GroupIncidentTests
 {

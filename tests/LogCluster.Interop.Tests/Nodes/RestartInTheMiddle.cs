@@ -60,7 +60,7 @@ public abstract class RestartInTheMiddle
         Assert.Equal(count, StockClient.EndOffset(brokers.Bootstrap, Topic));
     }
 
-    /// <summary>Writes some thousand records a second, so that there are always requests in flight. Returns their number.</summary>
+    /// <summary>Writes some thousand records per second, so that there are always requests in flight. Returns their number.</summary>
     private int Write(IProducer<string?, string> producer)
     {
         var number = 0;

@@ -74,7 +74,9 @@ public sealed class BucketTests
         await using var node = await StartAsync([.. MinioProcess.WithCredentials, $"AWS_SECRET_ACCESS_KEY={Wrong}"], minio.Setting);
         var written = await WriteAsync(node, RealText.Short);
 
-        await Wait.UntilAsync(() => node.Lines.Any(line => line.Contains("responded with SignatureDoesNotMatch (403)", StringComparison.Ordinal)));
+        await Wait.UntilAsync(() =>
+            node.Lines.Any(line => line.Contains("responded with SignatureDoesNotMatch (403)", StringComparison.Ordinal))
+        );
         await Writer.ReadAsync(node.Bootstrap, Topic, written.Check());
         Assert.DoesNotContain(node.Lines, line =>
             line.Contains(Wrong, StringComparison.Ordinal) || line.Contains(MinioProcess.KeyId, StringComparison.Ordinal)

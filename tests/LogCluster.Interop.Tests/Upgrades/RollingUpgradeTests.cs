@@ -123,7 +123,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
                 await load.WaitForProgressAsync(withTargets: !isStalled);
             }
 
-            // The target stays stuck from the upgrade to the way back, so each program finds the waiting letters of the other one.
+            // The target stays stuck from the upgrade to the rollback, so each program finds the waiting letters of the other one.
             if (roll == 2)
             {
                 // If it only resumed, 0.9.0 could read the late frames of nodes that have restarted, and deliver to their dead channels.
@@ -241,7 +241,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
         await QuorumText.Logctl(bootstrap, "config", "alter", "group/slow-workers", "--set", "share.auto.offset.reset=earliest").RunAsync();
     }
 
-    /// <summary>A queue and a consumer group each read the next part of the backlog. They go on exactly where they stopped.</summary>
+    /// <summary>A queue and a consumer group each read the next part of the backlog. They continue exactly where they stopped.</summary>
     private static async Task ReadBacklogAsync(string bootstrap, int step)
     {
         foreach (var reader in new[] { "--share-group=slow-workers", "--group=slow-readers" })

@@ -89,7 +89,7 @@ public sealed class InSyncChangeQueueTests
     }
 
     /// <summary>
-    /// A file for each partition would make a fail-over with thousands of them slow, and fetches would find no leader meanwhile.
+    /// A file for each partition would make a failover with thousands of them slow, and fetches would find no leader meanwhile.
     /// </summary>
     [Fact]
     public void A_new_leader_epoch_waits_for_no_disk()

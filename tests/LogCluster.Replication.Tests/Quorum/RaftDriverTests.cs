@@ -75,7 +75,7 @@ public sealed class RaftDriverTests
         var killed = cluster.Leader;
         killed.Crash(powerLoss: false);
         var since = world.Now;
-        cluster.Until(() => cluster.Leader is { } leader && leader != killed && leader.Raft!.HighWatermark.Current > 4, "a fail-over");
+        cluster.Until(() => cluster.Leader is { } leader && leader != killed && leader.Raft!.HighWatermark.Current > 4, "a failover");
         Assert.InRange((world.Now - since).TotalSeconds, 0, 4);
     }
 

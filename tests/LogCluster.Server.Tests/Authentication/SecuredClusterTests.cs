@@ -71,7 +71,10 @@ public sealed class SecuredClusterTests
             file
         ).OutputAsync();
         Assert.True(read == string.Join('\n', values) + '\n');
-        Assert.DoesNotMatch($"{SecuredNode.Password}|Exception|without authentication|before authenticating", string.Join('\n', nodes.SelectMany(node => node.Lines)));
+        Assert.DoesNotMatch(
+            $"{SecuredNode.Password}|Exception|without authentication|before authenticating",
+            string.Join('\n', nodes.SelectMany(node => node.Lines))
+        );
 
         BrokerProcess Create(int i) =>
             BrokerProcess.Create([.. common, $"node.id={i + 1}", $"listeners=SASL_SSL://{addresses[i]},CONTROLLER://{addresses[i + 3]}"]);

@@ -178,7 +178,11 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
         Assert.Contains("not trusted here", await ErrorAsync(node.Sasl, "security.protocol=SSL"), StringComparison.Ordinal);
         Assert.Contains("requires authentication with PLAIN or", await ErrorAsync(node.Sasl, ByCertificate), StringComparison.Ordinal);
         Assert.Contains("may require a client certificate", await ErrorAsync(node.Ssl, ByCertificate[..2]), StringComparison.Ordinal);
-        Assert.Contains("does not use SASL", await ErrorAsync(node.Ssl, [.. node.Login("PLAIN"), node.AliceStore]), StringComparison.Ordinal);
+        Assert.Contains(
+            "does not use SASL",
+            await ErrorAsync(node.Ssl, [.. node.Login("PLAIN"), node.AliceStore]),
+            StringComparison.Ordinal
+        );
         Assert.Contains(
             "credentials are not valid",
             await ErrorAsync(node.Sasl, [.. node.Login("SCRAM-SHA-256"), SecuredNode.ScramLogin(SecuredNode.Password)]),

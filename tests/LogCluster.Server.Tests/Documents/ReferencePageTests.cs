@@ -75,7 +75,11 @@ public sealed class ReferencePageTests
     [Theory]
     [InlineData("retention.ms", 0, "- type: long, in milliseconds\n- default: 604800000")]
     [InlineData("listeners", 0, "- dynamic: no")]
-    [InlineData("min.insync.replicas --set min.insync.replicas=2", 0, "- your value: 2 (--set)\n\nmin.insync.replicas, a setting of topics")]
+    [InlineData(
+        "min.insync.replicas --set min.insync.replicas=2",
+        0,
+        "- your value: 2 (--set)\n\nmin.insync.replicas, a setting of topics"
+    )]
     [InlineData("ssl.key.password --set ssl.key.password=secret", 0, "- your value: [hidden]")]
     [InlineData("num.partitons", 1, "num.partitions")]
     public async Task The_program_explains_a_key(string arguments, int exitCode, string expected)

@@ -64,7 +64,7 @@ internal sealed class AmqpDeclarer(ClusterWorkload workload, AmqpLedger ledger) 
         await second.CallAsync("queue.delete", queue);
         while ((await first.NextAsync(OutageMax) ?? throw World.Fail($"the consumer of {queue} was not cancelled")).HasContent)
         {
-            // A fail-over may repeat the message.
+            // A failover may repeat the message.
         }
 
         Leftovers.Remove(queue);

@@ -48,7 +48,7 @@ internal sealed class AmqpLedger(SimulatedWorld world, string queue)
         if (_delivered.Add(body) && IsOrdered)
             CheckOrder(body, _lastDelivered, "was delivered after a later one");
         if (Weather == AmqpWeather.Calm && _settled.Contains(body))
-            throw Fail(body, "returned after its acknowledgement, without a fail-over");
+            throw Fail(body, "returned after its acknowledgement, without a failover");
         if (Weather == AmqpWeather.Unflushed)
             return;
         if (_storedAt.TryGetValue(body, out var storedAt) && storedAt < openedAt)
@@ -62,7 +62,7 @@ internal sealed class AmqpLedger(SimulatedWorld world, string queue)
     /// <summary>The node has confirmed the close of the channel that settled it.</summary>
     public void OnStored(string body) => _storedAt.TryAdd(body, world.Now);
 
-    /// <summary>Checks what Kafka's clients read from a topic that was never trimmed.</summary>
+    /// <summary>Checks what Kafka clients read from a topic that was never trimmed.</summary>
     public void CheckLog(List<TextRecord> records)
     {
         if (_confirmed.Except(records.Select(record => record.Value)).FirstOrDefault() is { } missing)

@@ -37,7 +37,7 @@ public static class LimitScenario
             ["doubles-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLettersIdempotently = false } },
         };
 
-    /// <param name="mistake">A name from <see cref="Mistakes"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="Mistakes"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };

@@ -3,7 +3,7 @@ using LogCluster.Storage.Objects;
 
 namespace LogCluster.Simulation.Backups;
 
-/// <summary>Reads all points of the one backup in a bucket. Garbage collection must have left every referenced object.</summary>
+/// <summary>Reads all restore points of the one backup in a bucket. Garbage collection must have left every referenced object.</summary>
 internal static class ArchiveAudit
 {
     /// <summary>Returns the time of any point that has all topics.</summary>

@@ -38,7 +38,7 @@ internal sealed class BackupLedger
 
     public void Add(string flow, int number, long wallClockMs) => _acknowledged.Add((flow, number, wallClockMs));
 
-    /// <summary>The numbers that a point of this time must have.</summary>
+    /// <summary>The numbers that a restore point of this time must have.</summary>
     public List<int> Before(string flow, long timeMs)
     {
         var numbers = _acknowledged.Where(one => one.Flow == flow && one.AtMs < timeMs).Select(one => one.Number).ToList();

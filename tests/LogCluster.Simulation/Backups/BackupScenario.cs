@@ -8,7 +8,7 @@ namespace LogCluster.Simulation.Backups;
 
 /// <summary>
 /// Backs up a cluster under faults while transactions, dead letters and delayed messages flow, and destroys it. A second world gets only
-/// the bucket. Its cluster, which may have another size, restores one of the points, also under faults.
+/// the bucket. Its cluster, which may have another size, restores one of the restore points, also under faults.
 /// </summary>
 public static class BackupScenario
 {
@@ -28,7 +28,7 @@ public static class BackupScenario
 
     public static IEnumerable<string> Mistakes => All.Keys;
 
-    /// <param name="mistake">One of <see cref="Mistakes"/>; null plants none.</param>
+    /// <param name="mistake">One of <see cref="Mistakes"/>; null injects none.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
         var (source, target) = (
@@ -58,7 +58,7 @@ public static class BackupScenario
     }
 
     /// <summary>
-    /// Both clusters have the same cluster id and the same address for their backups. No clock jumps: a point has a time.
+    /// Both clusters have the same cluster id and the same address for their backups. No clock jumps: a restore point has a time.
     /// </summary>
     private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupFailpoints failpoints)
     {

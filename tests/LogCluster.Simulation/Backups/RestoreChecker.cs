@@ -6,7 +6,7 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Backups;
 
-/// <summary>Restores the point of a time, and checks it against the <see cref="BackupLedger"/> when the faults are over.</summary>
+/// <summary>Restores the restore point of a time, and checks it against the <see cref="BackupLedger"/> when the faults are over.</summary>
 internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledger, long atMs) : PointWaiter(workload, "checker")
 {
     protected override async Task RunAsync()

@@ -6,7 +6,7 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Backups;
 
-/// <summary>Sets up the flows of the <see cref="BackupLedger"/>, and completes when a point has them. They never end.</summary>
+/// <summary>Sets up the flows of the <see cref="BackupLedger"/>, and completes when a restore point has them. They never end.</summary>
 internal sealed class SourceApplication(ClusterWorkload workload, BackupLedger ledger) : PointWaiter(workload, "application")
 {
     protected override async Task RunAsync()

@@ -18,7 +18,7 @@ public static class TieringScenario
     /// <summary>One of so many seeds runs transactions.</summary>
     private const int TransactionOdds = 4;
 
-    /// <summary>A mistake has a plan in which it has consequences, or else runs in the seeds with transactions.</summary>
+    /// <summary>A bug has a plan in which it has consequences, or else runs in the seeds with transactions.</summary>
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
         ["counts-unfinished-copies"] = OfFailpoints(new CountsUnfinishedCopies()).Under(ClusterFault.BucketTrouble),
@@ -34,11 +34,11 @@ public static class TieringScenario
 
     public static IEnumerable<string> Mistakes => All.Keys;
 
-    /// <param name="mistake">One of <see cref="Mistakes"/>; null plants none.</param>
+    /// <param name="mistake">One of <see cref="Mistakes"/>; null injects none.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         mistake is null ? Run(seed, PlanCluster, ClusterMistake.None, keepTrace) : Run(seed, All[mistake].Plan, All[mistake], keepTrace);
 
-    /// <summary>Runs a seed like one with this mistake, but without it. If that fails too, the seed has caught something else.</summary>
+    /// <summary>Runs a seed like one with this bug, but without it. If that fails too, the seed has caught something else.</summary>
     public static SimulationResult RunWithout(int seed, string mistake) =>
         Run(seed, All[mistake].Plan, ClusterMistake.None, keepTrace: false);
 

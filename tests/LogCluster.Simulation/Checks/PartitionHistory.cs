@@ -141,7 +141,7 @@ public sealed class PartitionHistory
         }
     }
 
-    /// <summary>The timestamp of a random record, for a look-up that finds something; null if none is known.</summary>
+    /// <summary>The timestamp of a random record, for a lookup that finds something; null if none is known.</summary>
     public long? AnyTimestampMs(Random random) =>
         _entries.Count > 0 && _entries[random.Next(_entries.Count)].TimestampMs is var timestampMs and >= 0 ? timestampMs : null;
 

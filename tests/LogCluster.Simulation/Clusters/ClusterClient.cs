@@ -30,7 +30,7 @@ internal abstract class ClusterClient(ClusterWorkload workload, string name) : C
     /// <summary>Whether its requests go to the gateway of any node, in place of the node that it names.</summary>
     protected virtual bool UsesGateway => false;
 
-    /// <summary>The node that a balancer has chosen. It stays until the connection fails.</summary>
+    /// <summary>The node that a load balancer has chosen. It stays until the connection fails.</summary>
     protected (int Node, PeerClient Connection) Gateway => _gateway ??= (AnyNode(), new PeerClient(Network, Name, Time));
 
     protected int AnyNode() => Random.Next(1, Cluster.Ids.Count + 1);

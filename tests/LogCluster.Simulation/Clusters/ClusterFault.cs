@@ -63,7 +63,7 @@ public enum ClusterFault
     /// <summary>The same with all replicas of a partition, while the controllers live. Needs brokers that are not controllers.</summary>
     NewDiskAfterDeathOfReplicas,
 
-    /// <summary>The device of the second log directory fails. The node goes on without it, and restarts later.</summary>
+    /// <summary>The device of the second log directory fails. The node continues without it, and restarts later.</summary>
     BrokenDirectory,
 
     /// <summary>

@@ -10,7 +10,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Simulation.Clusters;
 
-/// <summary>All mistakes that can be planted into a cluster, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into a cluster, by name. A test asserts that the simulator catches each.</summary>
 public static class ClusterMistakeList
 {
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
@@ -164,7 +164,7 @@ public static class ClusterMistakeList
     }
 }
 
-/// <summary>A mistake in every node of a cluster: wrong rules, a wrong setting, wrong metadata, or a disk that loses writes.</summary>
+/// <summary>A bug in every node of a cluster: wrong rules, a wrong setting, wrong metadata, or a disk that loses writes.</summary>
 internal sealed record ClusterMistake
 {
     public static ClusterMistake None { get; } = new();
@@ -180,10 +180,10 @@ internal sealed record ClusterMistake
 
     public IReadOnlyList<(string Key, string Value)> Settings { get; init; } = [];
 
-    /// <summary>Makes the mistake for one node.</summary>
+    /// <summary>Makes the bug for one node.</summary>
     public Func<Mistake>? OnDisk { get; init; }
 
-    /// <summary>A run in which the mistake has consequences.</summary>
+    /// <summary>A run in which the bug has consequences.</summary>
     public Func<Random, ClusterPlan> Plan { get; init; } = ClusterPlan.Of;
 
     /// <summary>Runs it in a small cluster under these faults only.</summary>
@@ -249,7 +249,7 @@ internal sealed class EarlyDeletion(int node)
     }
 }
 
-/// <summary>Forwards everything to a replicated log. A mistake overrides what it gets wrong.</summary>
+/// <summary>Forwards everything to a replicated log. A bug overrides what it gets wrong.</summary>
 internal abstract class ForwardingLog(IReplicatedLog log) : IReplicatedLog
 {
     public TopicPartition TopicPartition => log.TopicPartition;

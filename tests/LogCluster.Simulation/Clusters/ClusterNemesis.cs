@@ -358,7 +358,7 @@ internal sealed class ClusterNemesis(SimulatedWorld world, SimulatedCluster clus
         if (!_busy.Add(id))
             return;
         cluster[id].HadNoRoom = true;
-        // As in the reserve of a real disk, the metadata log goes on. For a truncation it also needs the checkpoints of its directory.
+        // As in the reserve of a real disk, the metadata log continues. For a truncation it also needs the checkpoints of its directory.
         cluster[id].Machine.Disk.Faults.IsFull = path => !DataFiles.IsMetadata(path) && !DataFiles.IsCheckpointOfLogs(path);
         await Delay(_random.Next(300, HoldMsMax));
         cluster[id].Machine.Disk.Faults.IsFull = null;

@@ -29,11 +29,11 @@ public static class ClusterScenario
         ClusterFault.KillMinority,
     ];
 
-    /// <param name="mistake">A name from <see cref="ClusterMistakeList"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="ClusterMistakeList"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake, keepTrace);
 
-    /// <summary>Runs a seed like one with this mistake, but without it. If that fails too, the seed has caught something else.</summary>
+    /// <summary>Runs a seed like one with this bug, but without it. If that fails too, the seed has caught something else.</summary>
     public static SimulationResult RunWithout(int seed, string mistake) =>
         Run(seed, ClusterMistakeList.Find(mistake).Plan, ClusterMistake.None, keepTrace: false);
 

@@ -58,7 +58,7 @@ public sealed class NetworkScenario
         IdleConnectionsVanish,
     }
 
-    /// <summary>One look-up and one attempt in vain may be needed, but no request may wait for its timeout of 30 s.</summary>
+    /// <summary>One lookup and one attempt in vain may be needed, but no request may wait for its timeout of 30 s.</summary>
     private TimeSpan ServiceMax => _world.Names.Delay + TimeSpan.FromSeconds(6);
 
     public static SimulationResult Run(int seed, bool keepTrace = false)
@@ -94,7 +94,7 @@ public sealed class NetworkScenario
         var action = random.GetItems(Enum.GetValues<FirewallAction>(), 1)[0];
         _world.Links.Firewall = (from, to) =>
             to.Port == ClusterNodes.BrokerPort && Controllers.Any(id => ClusterNodes.NameOf(id) == from) ? action : FirewallAction.Accept;
-        _world.Trace($"plan: look-ups take {_world.Names.Delay}, the firewall says {action}");
+        _world.Trace($"plan: lookups take {_world.Names.Delay}, the firewall says {action}");
     }
 
     private void Inject(Fault fault)

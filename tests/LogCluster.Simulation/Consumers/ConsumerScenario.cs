@@ -22,7 +22,7 @@ public static class ConsumerScenario
     private static readonly TimeSpan WorkMax = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan ConvergenceMax = TimeSpan.FromSeconds(90);
 
-    /// <param name="mistake">A name from <see cref="InjectedMemberBugs"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="InjectedMemberBugs"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, mistake, keepTrace, hasGateways: false);
 

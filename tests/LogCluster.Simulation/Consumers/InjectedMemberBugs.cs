@@ -5,7 +5,7 @@ using LogCluster.Simulation.Clusters;
 
 namespace LogCluster.Simulation.Consumers;
 
-/// <summary>All mistakes that can be planted into consumer groups, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into consumer groups, by name. A test asserts that the simulator catches each.</summary>
 public static class InjectedMemberBugs
 {
     private static readonly SortedDictionary<string, MemberFailpoints> All = new(StringComparer.Ordinal)

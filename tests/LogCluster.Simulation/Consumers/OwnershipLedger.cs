@@ -1,6 +1,6 @@
 namespace LogCluster.Simulation.Consumers;
 
-/// <summary>Checks the promises of one group: a partition has one owner at a time, and no commit is lost or rewound.</summary>
+/// <summary>Checks the guarantees of one group: a partition has one owner at a time, and no commit is lost or rewound.</summary>
 internal sealed class OwnershipLedger(SimulatedWorld world)
 {
     private readonly Dictionary<int, Incarnation> _owners = [];

@@ -39,7 +39,7 @@ internal sealed class SimulatedConsumer(
     private bool _hangs;
     private bool _isFenced;
 
-    /// <summary>Stops the consumer for good: true with a leave, false like a crash.</summary>
+    /// <summary>Stops the consumer permanently: true with a leave, false like a crash.</summary>
     public bool? Leaves { get; set; }
 
     /// <summary>Null while the consumer joins, revokes, or has no contact.</summary>

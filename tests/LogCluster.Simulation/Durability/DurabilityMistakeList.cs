@@ -10,7 +10,7 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Simulation.Durability;
 
 /// <summary>
-/// All mistakes that can be planted into the journal, compaction and the checks for damage, by name. A test asserts that the simulator
+/// All bugs that can be injected into the journal, compaction and the checks for damage, by name. A test asserts that the simulator
 /// catches each.
 /// </summary>
 public static class DurabilityMistakeList
@@ -102,7 +102,7 @@ public static class DurabilityMistakeList
             }
             catch (IOException e) when (DataFiles.IsJournal(path) && e is not SimulatedDiskCrashException)
             {
-                // Ignoring the error is the mistake.
+                // Ignoring the error is the bug.
             }
         }
     }

@@ -20,7 +20,7 @@ public static class DurabilityScenario
     /// <summary>Time for the cleaner and the scrubber to meet damage before a reader does.</summary>
     private const int SettleMsMax = 2_000;
 
-    /// <param name="mistake">A name from <see cref="DurabilityMistakeList"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="DurabilityMistakeList"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };

@@ -6,7 +6,7 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Durability;
 
 /// <summary>
-/// Reads one replica after the other from its start while the work goes on. After the work, every replica must have everything that was
+/// Reads one replica after the other from its start while the work continues. After the work, every replica must have everything that was
 /// acknowledged.
 /// </summary>
 internal sealed class PassReader(ClusterWorkload workload, KeyLedger ledger, DurabilityPlan plan, string name)

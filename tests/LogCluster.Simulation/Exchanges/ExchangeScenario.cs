@@ -20,7 +20,7 @@ public static class ExchangeScenario
     private const int CheckIntervalMs = 4_000;
     private const int BacklogSize = 150;
 
-    /// <param name="mistake">A name from <see cref="InjectedExchangeBugs"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="InjectedExchangeBugs"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
@@ -106,7 +106,7 @@ public static class ExchangeScenario
             return await CreateAsync(Exchange, settings);
         }
 
-        /// <summary>The range reaches beyond the log, so the copying goes on through all faults.</summary>
+        /// <summary>The range reaches beyond the log, so the copying continues through all faults.</summary>
         private async Task<Queue<TextRecord>> BeginCopyingAsync()
         {
             await CreateAsync(
@@ -237,7 +237,7 @@ public static class ExchangeScenario
             await RepeatAsync(() => LeaderOf(id), request, version: 13, _ => ErrorCode.None);
         }
 
-        /// <summary>Lowers the limit of a target for good, in the middle of a burst.</summary>
+        /// <summary>Lowers the limit of a target permanently, in the middle of a burst.</summary>
         private async Task SqueezeAsync(TopicIdPartition id)
         {
             await ConfigureAsync(ConfigResource.TopicType, "plain", ("max.message.bytes", 3 * RestlessOperator.LowestLimitBytes));

@@ -3,7 +3,7 @@ using LogCluster.Simulation.Queues;
 
 namespace LogCluster.Simulation.Exchanges;
 
-/// <summary>All mistakes that can be planted into exchanges, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into exchanges, by name. A test asserts that the simulator catches each.</summary>
 public static class InjectedExchangeBugs
 {
     private static readonly SortedDictionary<string, ExchangeFailpoints> All = new(StringComparer.Ordinal)

@@ -7,7 +7,7 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Groups;
 
-/// <summary>All mistakes that can be planted into a node with groups, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into a node with groups, by name. A test asserts that the simulator catches each.</summary>
 public static class GroupMistakeList
 {
     /// <summary>The offset follows the version in an OffsetCommit value.</summary>
@@ -72,7 +72,7 @@ public static class GroupMistakeList
 }
 
 /// <summary>
-/// A mistake in a node with groups: a wrong rule of its coordinator or of the host that runs it, or files that a mistake would have left.
+/// A bug in a node with groups: a wrong rule of its coordinator or of the host that runs it, or files that a bug would have left.
 /// </summary>
 internal sealed record GroupMistake
 {

@@ -28,7 +28,7 @@ public static class GroupScenario
     /// <summary>In one of so many seeds, the clock runs on at the end, until offsets expire.</summary>
     private const int ExpiryOdds = 3;
 
-    /// <param name="mistake">A name from <see cref="GroupMistakeList"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="GroupMistakeList"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
@@ -97,7 +97,7 @@ public static class GroupScenario
             world.RunUntil(run, StartMax, "a member after the repair");
     }
 
-    /// <summary>Some members of each group crash for good, so their sessions must expire.</summary>
+    /// <summary>Some members of each group crash permanently, so their sessions must expire.</summary>
     private static void CrashSome(SimulatedWorld world, List<(GroupHistory Group, GroupMember Member, Task Run)> members)
     {
         foreach (

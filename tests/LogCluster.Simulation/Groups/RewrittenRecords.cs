@@ -72,7 +72,7 @@ internal sealed class LostLastBatches : Mistake
     }
 }
 
-/// <summary>The log files of <c>__consumer_offsets</c> on a simulated disk, for mistakes that change them before a start.</summary>
+/// <summary>The log files of <c>__consumer_offsets</c> on a simulated disk, for bugs that change them before a start.</summary>
 internal static class GroupFiles
 {
     public static IEnumerable<string> LastSegments(SimulatedDisk disk)

@@ -2,7 +2,7 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Mistakes;
 
-/// <summary>Forwards everything to a disk. A mistake overrides what it gets wrong.</summary>
+/// <summary>Forwards everything to a disk. A bug overrides what it gets wrong.</summary>
 internal class DiskDecorator(IDisk disk) : IDisk
 {
     protected IDisk Inner { get; } = disk;
@@ -29,7 +29,7 @@ internal class DiskDecorator(IDisk disk) : IDisk
 
     public virtual void FlushDirectory(string path) => Inner.FlushDirectory(path);
 
-    /// <summary>The caller then flushes the files one by one, so a mistake can omit some.</summary>
+    /// <summary>The caller then flushes the files one by one, so a bug can omit some.</summary>
     public bool TryFlushAll(string directory) => false;
 
     public void WaitForHandles(TimeSpan pause) => Inner.WaitForHandles(pause);

@@ -3,7 +3,7 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Mistakes;
 
-/// <summary>A mistake between the node and its disk.</summary>
+/// <summary>A bug between the node and its disk.</summary>
 internal sealed class DiskMistake(Func<IDisk, DiskDecorator> wrap) : Mistake
 {
     public override IDisk Wrap(SimulatedDisk disk) => wrap(disk);

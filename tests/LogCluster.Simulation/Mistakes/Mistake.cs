@@ -4,8 +4,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Simulation.Mistakes;
 
 /// <summary>
-/// A mistake that the node might have, planted to see whether the simulator catches it. The code of the node does not change. Instead, a
-/// mistake changes the writes to the disk, or the files before a start, like the wrong code would. Each run needs a new instance.
+/// A bug that the node might have, injected to see whether the simulator catches it. The code of the node does not change. Instead, a
+/// bug changes the writes to the disk, or the files before a start, like the wrong code would. Each run needs a new instance.
 /// </summary>
 public abstract class Mistake
 {
@@ -16,7 +16,7 @@ public abstract class Mistake
     public virtual void BeforeStart(SimulatedDisk disk) { }
 }
 
-/// <summary>All mistakes that can be planted into a single node, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into a single node, by name. A test asserts that the simulator catches each.</summary>
 public static class MistakeList
 {
     public static IReadOnlyList<(string Name, Func<Mistake> Make)> All { get; } =

@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Mistakes;
 
 /// <summary>
 /// Index entries point too far ahead: an entry of an offset index has the position of the next one, and an entry of a time index has a
-/// later offset. Look-ups that use them miss records.
+/// later offset. Lookups that use them miss records.
 /// </summary>
 internal sealed class WrongIndexEntries(IDisk disk, string extension) : DiskDecorator(disk)
 {

@@ -82,7 +82,7 @@ internal sealed class IgnoredFaults(IDisk disk, bool ofWrites, bool ofFlushes) :
         }
         catch (IOException e) when (ofWrites && e is not SimulatedDiskCrashException)
         {
-            // Ignoring the error is the mistake.
+            // Ignoring the error is the bug.
         }
     }
 
@@ -94,7 +94,7 @@ internal sealed class IgnoredFaults(IDisk disk, bool ofWrites, bool ofFlushes) :
         }
         catch (IOException e) when (ofFlushes && e is not SimulatedDiskCrashException)
         {
-            // Ignoring the error is the mistake.
+            // Ignoring the error is the bug.
         }
     }
 }

@@ -2,15 +2,15 @@ using System.Net.Sockets;
 
 namespace LogCluster.Simulation.Net;
 
-/// <summary>The name server of a world. A host that was never <see cref="Set"/> is a numeric address, and needs no look-up.</summary>
+/// <summary>The name server of a world. A host that was never <see cref="Set"/> is a numeric address, and needs no lookup.</summary>
 public sealed class SimulatedNames
 {
     private readonly Dictionary<string, string[]> _addresses = new(StringComparer.Ordinal);
 
-    /// <summary>How long a look-up takes. With the first of two name servers down, it is five seconds.</summary>
+    /// <summary>How long a lookup takes. With the first of two name servers down, it is five seconds.</summary>
     public TimeSpan Delay { get; set; } = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>True while all look-ups fail after the delay.</summary>
+    /// <summary>True while all lookups fail after the delay.</summary>
     public bool IsDown { get; set; }
 
     public int LookUpCount { get; private set; }

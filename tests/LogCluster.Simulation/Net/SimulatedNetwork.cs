@@ -67,7 +67,7 @@ public sealed class SimulatedNetwork : INetwork
         }
     }
 
-    /// <summary>Connects to an address without a look-up.</summary>
+    /// <summary>Connects to an address without a lookup.</summary>
     internal async Task<IFrameChannel> DialAsync(PeerAddress peer, CancellationToken cancellation)
     {
         var links = _world.Links;

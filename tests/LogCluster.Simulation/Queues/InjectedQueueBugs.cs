@@ -3,7 +3,7 @@ using LogCluster.DeliveryEngine.Queues;
 
 namespace LogCluster.Simulation.Queues;
 
-/// <summary>All mistakes that can be planted into share partitions, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into share partitions, by name. A test asserts that the simulator catches each.</summary>
 public static class InjectedQueueBugs
 {
     private static readonly SortedDictionary<string, QueueFailpoints> All = new(StringComparer.Ordinal)
@@ -29,7 +29,7 @@ public static class InjectedQueueBugs
 
     internal static QueueFailpoints Find(string? name) => name is null ? QueueFailpoints.None : All[name];
 
-    // The scenario amqp-limits plants these.
+    // The scenario amqp-limits injects these.
     internal sealed class ExpiresEarly : QueueFailpoints
     {
         public override long TtlMs(long ofRecord, long ofQueue) => Math.Min(ofRecord, ofQueue) / 2;

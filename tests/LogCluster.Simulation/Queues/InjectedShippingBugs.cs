@@ -3,7 +3,7 @@ using LogCluster.DeliveryEngine.Shipping;
 
 namespace LogCluster.Simulation.Queues;
 
-/// <summary>The mistakes that can be planted into the shipper, for queues and for exchanges.</summary>
+/// <summary>The bugs that can be injected into the shipper, for queues and for exchanges.</summary>
 internal static class InjectedShippingBugs
 {
     public sealed class ForgetsSequences : ShippingFailpoints

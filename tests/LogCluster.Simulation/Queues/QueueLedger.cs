@@ -3,7 +3,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Simulation.Queues;
 
-/// <summary>Checks the promises of a queue against the deliveries that its workers saw. Each record has a value of its own.</summary>
+/// <summary>Checks the guarantees of a queue against the deliveries that its workers saw. Each record has a value of its own.</summary>
 internal sealed class QueueLedger(SimulatedWorld world, bool ordersByKey, int backoffMs)
 {
     public const int DeliveryLimit = 3;

@@ -10,7 +10,7 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Simulation.Queues;
 
 /// <summary>
-/// Runs a share group (KIP-932) with dead letters under faults, moves and new settings; in some seeds with back-off, or order by key.
+/// Runs a share group (KIP-932) with dead letters under faults, moves and new settings; in some seeds with backoff, or order by key.
 /// In every third seed the workers never fail. A single node loses the tail of a log at the end.
 /// </summary>
 public static class QueueScenario
@@ -19,7 +19,7 @@ public static class QueueScenario
     internal const string Topic = "jobs";
     private const string DeadLetters = "dlq.jobs";
 
-    /// <param name="mistake">A name from <see cref="InjectedQueueBugs"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="InjectedQueueBugs"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, mistake, keepTrace, hasGateways: false);
 

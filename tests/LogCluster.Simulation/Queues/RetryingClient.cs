@@ -73,7 +73,7 @@ internal abstract class RetryingClient(ClusterWorkload workload, string name) : 
         return written.Responses[0].PartitionResponses[0].BaseOffset;
     }
 
-    /// <summary>Goes on as a new producer, as a client does after a log has lost its batches.</summary>
+    /// <summary>Continues as a new producer, as a client does after a log has lost its batches.</summary>
     protected void ForgetProducer()
     {
         _producerId = -1;

@@ -38,7 +38,7 @@ internal sealed class ElectionStorm(QuorumWorld world, QuorumNemesis nemesis)
             CutOff(machine);
     }
 
-    /// <summary>The leader goes on to append more than one fetch carries. All other machines reach each other again.</summary>
+    /// <summary>The leader continues to append more than one fetch carries. All other machines reach each other again.</summary>
     private void CutOff(QuorumMachine leader)
     {
         nemesis.CutOff(leader, kept: leader);

@@ -4,7 +4,7 @@ using LogCluster.Replication.Voters;
 
 namespace LogCluster.Simulation.Quorum;
 
-/// <summary>All mistakes that can be planted into a quorum, by name. A test asserts that the simulator catches each.</summary>
+/// <summary>All bugs that can be injected into a quorum, by name. A test asserts that the simulator catches each.</summary>
 public static class QuorumMistakeList
 {
     private static readonly SortedDictionary<string, QuorumMistake> All = new(StringComparer.Ordinal)
@@ -94,7 +94,7 @@ public static class QuorumMistakeList
     }
 }
 
-/// <summary>A mistake in every replica of a quorum: wrong rules, or a driver that does not execute all outputs.</summary>
+/// <summary>A bug in every replica of a quorum: wrong rules, or a driver that does not execute all outputs.</summary>
 internal sealed record QuorumMistake(QuorumFailpoints Failpoints)
 {
     public static QuorumMistake None { get; } = new(QuorumFailpoints.None);

@@ -25,7 +25,7 @@ namespace LogCluster.Simulation.Reloads;
 /// </summary>
 internal sealed class ReloadCheck : ILogDirectoryObserver
 {
-    /// <summary>The checks become rarer as a run goes on, so that long runs stay cheap.</summary>
+    /// <summary>The checks become rarer as a run continues, so that long runs stay cheap.</summary>
     private const double FirstPauseSecondsMax = 6;
 
     private readonly SimulatedWorld _world;

@@ -15,7 +15,7 @@ using LogCluster.Simulation.Transactions;
 
 namespace LogCluster.Simulation.Scenarios;
 
-/// <summary>A scenario that runs a seed, with its name and the names of the mistakes that can be planted into it.</summary>
+/// <summary>A scenario that runs a seed, with its name and the names of the bugs that can be injected into it.</summary>
 public sealed record Scenario(string Name, Func<int, string?, bool, SimulationResult> Run, IReadOnlyList<string> Mistakes)
 {
     public static IReadOnlyList<Scenario> All { get; } =

@@ -85,7 +85,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public NodeProbe Probe { get; init; } = new();
 
-    /// <summary>True if other code of the node, and the other nodes, go on while this one changes its partitions.</summary>
+    /// <summary>True if other code of the node, and the other nodes, continue while this one changes its partitions.</summary>
     public bool InterruptsChanges { get; init; }
 
     /// <summary>
@@ -216,7 +216,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
             _ = world.Fail($"{name}: {domain} {unit} failed without an injected fault: {reason}");
     }
 
-    /// <summary>Turns planned crashes off meanwhile: they are for the start, not for the mistake.</summary>
+    /// <summary>Turns planned crashes off meanwhile: they are for the start, not for the bug.</summary>
     private void PlantMistake()
     {
         var crashIn = Machine.Disk.Faults.CrashIn;

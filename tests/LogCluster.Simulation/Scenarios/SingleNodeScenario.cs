@@ -25,7 +25,7 @@ public static class SingleNodeScenario
         FaultKind.ProcessKill,
     ];
 
-    /// <param name="mistake">A mistake to plant into the node; null for none.</param>
+    /// <param name="mistake">A bug to inject into the node; null for none.</param>
     /// <param name="keepTrace">Keeps the lines of the trace to print them. The hash covers them in any case.</param>
     public static SimulationResult Run(int seed, Mistake? mistake = null, bool keepTrace = false)
     {

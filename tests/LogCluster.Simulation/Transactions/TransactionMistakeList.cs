@@ -11,7 +11,7 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// All mistakes that can be planted into nodes with transactions, by name. A test asserts that the simulator catches each.
+/// All bugs that can be injected into nodes with transactions, by name. A test asserts that the simulator catches each.
 /// </summary>
 public static class TransactionMistakeList
 {
@@ -56,7 +56,7 @@ public static class TransactionMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    /// <summary>True without a mistake, and for those that the comparison of loaded and live state has to catch.</summary>
+    /// <summary>True without a bug, and for those that the comparison of loaded and live state has to catch.</summary>
     public static bool AllowsReloads(string? name) => name is null || name.StartsWith("loaded-", StringComparison.Ordinal);
 
     internal static ClusterMistake Find(string? name) =>

@@ -22,7 +22,7 @@ public static class TransactionScenario
     /// <summary>In one of so many seeds, days pass at the end.</summary>
     private const int AgingOdds = 3;
 
-    /// <param name="mistake">A name from <see cref="TransactionMistakeList"/>; null plants no mistake.</param>
+    /// <param name="mistake">A name from <see cref="TransactionMistakeList"/>; null injects no bug.</param>
     public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
         Run(seed, TransactionPlan.Of, TransactionMistakeList.Find(mistake), TransactionMistakeList.AllowsReloads(mistake), keepTrace);
 

@@ -7,7 +7,7 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Simulation.Transactions;
 
 /// <summary>
-/// A producer with a transactional id that behaves as Kafka's clients do: it sends a request again until it has a definite response, aborts
+/// A producer with a transactional id that behaves as Kafka clients do: it sends a request again until it has a definite response, aborts
 /// after errors, and ends when another producer has its id. With the first protocol (KIP-98) it adds partitions itself; with the second one
 /// (KIP-890) brokers do, and each transaction has an epoch of its own.
 /// </summary>

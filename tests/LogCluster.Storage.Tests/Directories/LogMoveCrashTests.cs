@@ -9,7 +9,7 @@ namespace LogCluster.Storage.Tests.Directories;
 
 /// <summary>
 /// Repeats the same work on a log that moves between two directories again and again, with a crash at every single change of the disk. Each
-/// time exactly one log must be left, with everything that was durable, and the move must go on.
+/// time exactly one log must be left, with everything that was durable, and the move must continue.
 /// </summary>
 [Trait("Category", "Slow")]
 public sealed class LogMoveCrashTests

@@ -109,7 +109,7 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
 
     /// <summary>
     /// A client that declares before each publish would get one message into each flush. So its declarations stop waiting, and their count
-    /// may lack the messages that are under way. A passive declaration asks for that count, and always waits.
+    /// may lack the messages that are in progress. A passive declaration asks for that count, and always waits.
     /// </summary>
     private Task WaitForPublishesAsync(ClientMethod method)
     {

@@ -64,7 +64,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
             && Permissions.AllowsWithPermission(AclOperation.Describe, entry.Protection)
         );
 
-    /// <summary>Within this API, and only here, a tag stands for rights on the cluster.</summary>
+    /// <summary>Within this API, and only here, a tag stands for permissions on the cluster.</summary>
     public bool AllowsOnCluster(AclOperation operation) =>
         (operation == AclOperation.Describe ? Monitors : IsAdministrator) || Permissions.Allows(operation, Resource.Cluster);
 
@@ -114,7 +114,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     public Task AsAdministratorAsync(string host, Func<DirectSession, Task> work) =>
         DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work, IsAdministrator);
 
-    /// <summary>Creates the exchanges that every virtual host has. A monitor lists them without a right in it.</summary>
+    /// <summary>Creates the exchanges that every virtual host has. A monitor lists them without a permission in it.</summary>
     public Task DeclareStandardAsync(string host) =>
         DirectSession.UseAsync(frontend, request.Caller, host, user: "", _ => Task.CompletedTask, AllowsOnCluster(AclOperation.Describe));
 
@@ -129,7 +129,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
         return UntilAsync(() => Survey.AllHaveMetadataAsync(offset));
     }
 
-    /// <summary>For the changes that AMQP has no method for. The caller checks the rights.</summary>
+    /// <summary>For the changes that AMQP has no method for. The caller checks the permissions.</summary>
     public Task ChangeAsync(IMessage change) =>
         UntilAsync(async () =>
         {

@@ -8,7 +8,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>The connections of all nodes, with their channels and consumers. Those of other users need a right on the cluster.</summary>
+/// <summary>
+/// The connections of all nodes, with their channels and consumers. Those of other users need a permission on the cluster.
+/// </summary>
 internal sealed class ConnectionCalls(ApiCall call)
 {
     public static JsonObject RowOf(SurveyResult.ConnectionFacts connection) =>
@@ -41,7 +43,7 @@ internal sealed class ConnectionCalls(ApiCall call)
     {
         var existing = host is null ? null : call.Existing(host);
         var seesAll = call.AllowsOnCluster(AclOperation.Describe);
-        // The survey interrupts every connection of the cluster, and a caller without rights can open none.
+        // The survey interrupts every connection of the cluster, and a caller without permissions can open none.
         if (!seesAll && !call.HostPermissions.HasAny)
             return [];
         var all = await call.Survey.ConnectionsAsync(existing);

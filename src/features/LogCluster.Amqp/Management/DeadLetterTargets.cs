@@ -13,7 +13,7 @@ internal static class DeadLetterTargets
 
     /// <summary>
     /// The queues whose dead letters may reach the one with this topic. A redrive writes to these on the word of a header, so the list
-    /// lacks the queues over Kafka's topics, and each way whose maker has lost a right.
+    /// lacks the queues over Kafka's topics, and each way whose maker has lost a permission.
     /// </summary>
     public static ManagementResponse ListOrigins(ApiCall call, string topic)
     {

@@ -19,7 +19,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
     /// <summary>Only for the import at a start: gets a clause about each thing that it leaves undone.</summary>
     public Action<string>? Warn { get; init; }
 
-    /// <summary>A refused entry goes to <see cref="Warn"/>, and the import goes on.</summary>
+    /// <summary>A refused entry goes to <see cref="Warn"/>, and the import continues.</summary>
     public bool SkipsRefused { get; init; }
 
     /// <summary>An export is complete or refused, because it serves as a backup.</summary>
@@ -106,7 +106,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         await DeclareAsync("exchanges", (client, entry) => client.DeclareAsync(entry.AsExchange(entry.Name("name"))));
         await DeclareAsync("queues", (client, entry) => client.DeclareAsync(entry.AsQueue(entry.Name("name"))));
         await DeclareAsync("bindings", (client, entry) => client.BindAsync(BindingIn(HostOf(entry), entry)));
-        // Last, because they may take rights from the caller.
+        // Last, because they may take permissions from the caller.
         if (host is null && !DefinitionCheck.HasOnlyGuest(call))
             await ImportUsersAsync();
         return ManagementResponse.Done;

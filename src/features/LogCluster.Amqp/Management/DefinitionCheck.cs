@@ -21,7 +21,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
     /// <summary>The virtual hosts that the import will add.</summary>
     private readonly HashSet<string> _hosts = new(StringComparer.Ordinal);
 
-    /// <summary>A node without logins is what RabbitMQ is with its default user, so that one needs no import.</summary>
+    /// <summary>A node without authentication is what RabbitMQ is with its default user, so that one needs no import.</summary>
     public static bool HasOnlyGuest(ApiCall call) => !call.Node.Runtime.Authentication.HasUsers && call.Permissions.IsUnlimited;
 
     /// <summary>In the order of the import. Throws <see cref="AmqpException"/> if they are too many.</summary>

@@ -11,7 +11,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Virtual hosts, which are the entries of a setting of the cluster. A change needs the right to alter that.</summary>
+/// <summary>Virtual hosts, which are the entries of a setting of the cluster. A change needs the permission to alter that.</summary>
 internal sealed class HostCalls(ApiCall call)
 {
     private const string HostsKey = "amqp.virtual.hosts";
@@ -23,7 +23,7 @@ internal sealed class HostCalls(ApiCall call)
     private const sbyte Append = 2;
     private const sbyte Subtract = 3;
 
-    /// <summary>Throws <see cref="AmqpException"/> for a name or a setting that we do not serve, and for a missing right.</summary>
+    /// <summary>Throws <see cref="AmqpException"/> for a name or a setting that we do not serve, and for a missing permission.</summary>
     public void Check(string host, JsonInput settings)
     {
         if (host.Length == 0 || host != host.Trim() || host.Contains(',', StringComparison.Ordinal))
@@ -101,7 +101,7 @@ internal sealed class HostCalls(ApiCall call)
     }
 
     /// <summary>
-    /// Also deletes all that it holds, with the caller's rights. It stays listed until it is empty, so a failed call can be repeated.
+    /// Also deletes all that it holds, with the caller's permissions. It stays listed until it is empty, so a failed call can be repeated.
     /// </summary>
     public async Task<ManagementResponse> DeleteAsync(string host)
     {

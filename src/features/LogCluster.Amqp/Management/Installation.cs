@@ -93,7 +93,7 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
 
     private static async Task PrepareAsync(ApiCall call)
     {
-        // Release 0.9.0 would give the owner of these bindings no rights.
+        // Release 0.9.0 would give the owner of these bindings no permissions.
         if (call.Node.Authorizer.Policy is not null && call.Node.Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel)
             throw AmqpException.Precondition("the cluster upgrade is not finalized");
         await call.ReadBodyAsync();

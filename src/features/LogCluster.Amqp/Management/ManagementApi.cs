@@ -45,8 +45,8 @@ internal static class ManagementApi
     }
 
     /// <summary>
-    /// Checks the rights that the path alone demands, before the body costs anything. False for a call that is not served, and so needs
-    /// none.
+    /// Checks the permissions that the path alone demands, before the body costs anything. False for a call that is not served, and so
+    /// needs none.
     /// </summary>
     private static bool AdmitsBody(ApiCall call)
     {
@@ -142,7 +142,7 @@ internal static class ManagementApi
             ["channels"] or ["vhosts", _, "channels"] => await new ConnectionCalls(call).ListChannelsAsync(host, connectionName: null),
             ["consumers"] or ["consumers", _] => call.Many(await new ConnectionCalls(call).ConsumersAsync(host), row => row.ToJson()),
             ["definitions" or "all-configuration"] or ["definitions", _] => new DefinitionCalls(call, host).Export(),
-            // Our own list, which declares no standard exchange and so needs no right in any virtual host.
+            // Our own list, which declares no standard exchange and so needs no permission in any virtual host.
             ["declared-exchanges"] => call.Many(call.Visible<AmqpExchange>(host: null), new ExchangeCalls(call).RowOf),
             ["dead-letter-topics"] => DeadLetterTargets.List(call),
             ["dead-letter-topics", var topic] => DeadLetterTargets.ListOrigins(call, topic),

@@ -13,7 +13,7 @@ namespace LogCluster.Amqp.Management;
 public sealed record ManagementRequest(Caller Caller, string Method, string Target)
 {
     /// <summary>
-    /// Receives the body. It is called at most once, and only when the caller has the rights that can be checked without it.
+    /// Receives the body. It is called at most once, and only when the caller has the permissions that can be checked without it.
     /// </summary>
     public Func<Task<ReadOnlyMemory<byte>>> ReadBodyAsync { get; init; } = () => Task.FromResult(ReadOnlyMemory<byte>.Empty);
 
@@ -49,7 +49,7 @@ public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = 
 
     internal static ManagementResponse Stored(bool isNew) => isNew ? new(201) : Done;
 
-    /// <summary>RabbitMQ has status 401 also for a missing right.</summary>
+    /// <summary>RabbitMQ has status 401 also for a missing permission.</summary>
     internal static ManagementResponse Of(AmqpException refusal) =>
         refusal.Code switch
         {

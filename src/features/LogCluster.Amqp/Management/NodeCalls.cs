@@ -6,7 +6,7 @@ using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>The brokers. Their figures need the right to describe the cluster, and a node that does not respond has none.</summary>
+/// <summary>The brokers. Their figures need the permission to describe the cluster, and a node that does not respond has none.</summary>
 internal sealed class NodeCalls(ApiCall call)
 {
     public async Task<ManagementResponse> ListAsync()

@@ -137,7 +137,7 @@ internal sealed class UserCalls(ApiCall call)
         return passwords;
     }
 
-    /// <summary>Checks the rights for all before it deletes one.</summary>
+    /// <summary>Checks the permissions for all before it deletes one.</summary>
     public async Task<ManagementResponse> DeleteAsync(List<string> users)
     {
         users.ForEach(Users.RequireChange);
@@ -155,7 +155,7 @@ internal sealed class UserCalls(ApiCall call)
         return ManagementResponse.Done;
     }
 
-    /// <summary>Null if the user comes without a password. An empty one means that it logs in with none.</summary>
+    /// <summary>Null if the user comes without a password. An empty one means that it authenticates with none.</summary>
     public static byte[]? HashIn(JsonInput json)
     {
         if (json.Find("password") is not null)

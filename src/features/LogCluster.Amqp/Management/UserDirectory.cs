@@ -35,7 +35,7 @@ internal sealed class UserDirectory(ApiCall call)
     public IEnumerable<string> Names =>
         Image.Credentials.Users.Keys.Union(call.Catalog.All(CatalogKind.User).Select(entry => entry.Key.User), StringComparer.Ordinal);
 
-    /// <summary>The caller has the right of Kafka's protocol to change any user.</summary>
+    /// <summary>The caller has the permission of Kafka's protocol to change any user.</summary>
     private bool MayChangeAll =>
         call.Request.Caller == AmqpAccess.Installer || call.Permissions.Allows(AclOperation.Alter, Resource.Cluster);
 
@@ -67,7 +67,7 @@ internal sealed class UserDirectory(ApiCall call)
                 && !AclsOf(user).Any(acl => acl.Permission == PermissionType.Allow && !AmqpAclNames.Includes(acl))
             : HashOf(user) is not null;
 
-    /// <summary>Its rights on topics open every queue, whatever its permissions are.</summary>
+    /// <summary>Its permissions on topics open every queue, whatever its permissions are.</summary>
     public bool IsBeyondPermissions(string user) =>
         IsSuperUser(user)
         || AclsOf(user)
@@ -80,7 +80,7 @@ internal sealed class UserDirectory(ApiCall call)
     public bool MaySee(string user) =>
         IsRabbitUser(user) || call.Permissions.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
 
-    /// <summary>A user of this API, without any right of Kafka's protocol.</summary>
+    /// <summary>A user of this API, without any permission of Kafka's protocol.</summary>
     public bool HasOnlyPermissions(string user) => IsRabbitUser(user) && !BelongsToKafka(user) && !MayChangeAll;
 
     /// <summary>Kafka's protocol knows this name, and this API has not set its password.</summary>
@@ -233,8 +233,8 @@ internal sealed class UserDirectory(ApiCall call)
         );
 
     /// <summary>
-    /// A name may have rights without a password, for a certificate or a token. A password for it would take them over. The token of a user
-    /// of this API does not count, because every user can make one.
+    /// A name may have permissions without a password, for a certificate or a token. A password for it would take them over. The token of a
+    /// user of this API does not count, because every user can make one.
     /// </summary>
     private bool BelongsToKafka(string user) =>
         IsSuperUser(user)

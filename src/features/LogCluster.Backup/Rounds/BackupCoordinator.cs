@@ -123,7 +123,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
         try
         {
             await new PackScheduler(node, steps, epoch, round, _pacer).RunAsync(point, image);
-            // A topic that was deleted during its copy would leave the point incomplete for nothing.
+            // A topic that was deleted during its copy would leave the restore point incomplete for nothing.
             point.Topics.RemoveAll(topic => topic.TimeMs != point.TimeMs && node.Image.FindTopic(topic.Id) is null);
             if (!epoch.IsCurrent())
                 throw new IOException("another broker has taken over");

@@ -17,12 +17,12 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// input               what happens
 /// send                a duplicate is dropped; a message with a delay enters the schedule; any other is routed
 /// prepare             it enters the schedule until its first check-back, in place of prepared messages with its id
-/// commit              the prepared messages with its id go on like a send
+/// commit              the prepared messages with its id continue like a send
 /// rollback            the prepared messages with its id leave the schedule
-/// cancel, replace     all messages with its id leave the schedule; a replace then goes on like a send, but is never a duplicate
+/// cancel, replace     all messages with its id leave the schedule; a replace then continues like a send, but is never a duplicate
 /// due, deliverable    it is routed; a cron message also enters the schedule again, and waits there while its author lacks WRITE
 /// due, prepared       a copy goes to the check topic; after the last check-back it is a dead letter, or else abandoned
-/// abandoned           it stays in the schedule, untouched, until a verdict comes or there is a dead-letter topic
+/// abandoned           it stays in the schedule, untouched, until a status comes or there is a dead-letter topic
 /// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
 /// </code>
 /// Another client library may have put the same key into another partition. <see cref="Relays"/> says how the two work together.
@@ -118,7 +118,7 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Each occurrence counts as a write of the message's author to the exchange, for its rights and for its quota.</summary>
+    /// <summary>Each occurrence counts as a write of the message's author to the exchange, for its permissions and for its quota.</summary>
     private void Repeat(ExchangeMessage message, string cron)
     {
         var author = _exchange.SenderOf(message.Author());

@@ -110,7 +110,7 @@ internal sealed class Exchange
     private long ForeignCount => _partition.Log.LogEndOffset - Store.Blobs.AppendedCount;
 
     /// <summary>Runs one turn with these settings. False if there was nothing to do.</summary>
-    /// <param name="hasSpace">On a full disk it does only what lets retention go on, because that has to fit into the reserve.</param>
+    /// <param name="hasSpace">On a full disk it does only what lets retention continue, because that has to fit into the reserve.</param>
     public bool RunTurn(InstructionReader instructions, bool hasSpace)
     {
         var foreignCount = ForeignCount;
@@ -326,7 +326,7 @@ internal sealed class Exchange
             : throw new IOException($"the record at offset {State.Position} cannot be read: {records.Fault.Describe()}");
     }
 
-    /// <summary>Goes on with the messages that an incomplete store still has.</summary>
+    /// <summary>Continues with the messages that an incomplete store still has.</summary>
     private void Recount()
     {
         _schedule.Recount();

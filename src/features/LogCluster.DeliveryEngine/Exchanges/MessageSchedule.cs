@@ -27,7 +27,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <summary>An index of that tree. Two ids may have one hash, so a search compares the ids, too.</summary>
     private readonly SortedTree _byId = store.Tree("id", isHashed: true);
 
-    /// <summary><see cref="TakeAbandoned"/> goes on here, so it passes each tombstone once.</summary>
+    /// <summary><see cref="TakeAbandoned"/> continues here, so it passes each tombstone once.</summary>
     private long _abandonedFromOffset;
 
     /// <summary>The earliest time in the schedule, which may be that of a cancelled message.</summary>

@@ -17,7 +17,7 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// A shipment is always the first messages, so the state stores only their number and how they are partitioned. Used inside turns only.
 /// <para>
 /// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
-/// refused one waits in a second outbox for the same topic, its siding. While the owner of the target lacks a right, all wait.
+/// refused one waits in a second outbox for the same topic, its siding. While the owner of the target lacks a permission, all wait.
 /// </para>
 /// </summary>
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
@@ -89,7 +89,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             StartShipping();
     }
 
-    /// <summary>Stores the owner with the messages. Otherwise it could free them from its rights by removing their binding.</summary>
+    /// <summary>Stores the owner with the messages. Otherwise it could free them from its permissions by removing their binding.</summary>
     public void NoteOwner() => stored.Owner = $"{Owner?.Caller}";
 
     public void StartShipping()
@@ -158,7 +158,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);
         WaitReason = hasOtherPlace ? null : refusal ?? _refused?.Reason;
         _obstacle = refusal is null || hasOtherPlace ? null : (exchange.Instructions, refusal);
-        // Many outboxes may make dead letters in one turn. Those that find it full go on in the next one.
+        // Many outboxes may make dead letters in one turn. Those that find it full continue in the next one.
         if (refusal is not null && (!hasOtherPlace || exchange.Store.UncommittedBytes >= 8 * ExchangeContext.TurnBytes))
             return null;
         if (refusal is null && !hasWaited && !TryAfford(MemoryOf(first)))

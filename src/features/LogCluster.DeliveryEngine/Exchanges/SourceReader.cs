@@ -52,7 +52,7 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         return State.SourcePosition != position;
     }
 
-    /// <summary>Without READ the position stays, so the copying goes on from there when the right is back.</summary>
+    /// <summary>Without READ the position stays, so the copying continues from there when the permission is back.</summary>
     private void FetchIfAllowed()
     {
         var owner = exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(_source.Topic));
@@ -95,7 +95,8 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         State.SourcePosition += deleted;
         if (deleted > 0)
             State.SourceEpoch = LeaderEpoch.None.Value;
-        WaitReason = fetched.Error == ErrorCode.None || deleted > 0 ? null : WaitReason.Other($"source {_source} responds with {fetched.Error}");
+        WaitReason =
+            fetched.Error == ErrorCode.None || deleted > 0 ? null : WaitReason.Other($"source {_source} responds with {fetched.Error}");
         var aborted = new AbortedBatches(fetched.Aborted);
         foreach (var batch in new RecordBatchEnumerator(fetched.Bytes))
         {

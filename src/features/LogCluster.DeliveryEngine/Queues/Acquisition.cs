@@ -19,7 +19,7 @@ public sealed class Acquisition(string memberId, long endMs) : Holder
 
     public bool IsLastAttempt { get; set; }
 
-    /// <summary>A former leader granted the lock. Its member may fetch the records again, because clients drop their verdicts.</summary>
+    /// <summary>A former leader granted the lock. Its member may fetch the records again, because clients drop their statuses.</summary>
     public bool IsInherited { get; set; }
 
     /// <summary>The member had these records from a former leader, so it may work on them even if this response fails.</summary>

@@ -22,7 +22,7 @@ internal abstract class Backlog
     /// <summary>No record from this offset on has a state.</summary>
     public abstract long KnownEndOffset { get; }
 
-    /// <summary>A former leader knew records that this one has not admitted. They may have locks, back-offs or dead letters.</summary>
+    /// <summary>A former leader knew records that this one has not admitted. They may have locks, backoffs or dead letters.</summary>
     public abstract bool HasInherited { get; }
 
     /// <summary>The stored form is out of date.</summary>

@@ -4,7 +4,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
 /// The consumers of a declared queue as holders in a <see cref="DeliveryWindow"/>. They get records pushed, and keep them for as long as
-/// they like. No hold is stored: after a fail-over each holder claims its records again, and repeats the settlements that were not stored.
+/// they like. No hold is stored: after a failover each holder claims its records again, and repeats the settlements that were not stored.
 /// So every command takes any offset, in any state. Not thread-safe.
 /// </summary>
 public sealed class ConsumerHolds
@@ -81,7 +81,7 @@ public sealed class ConsumerHolds
     }
 
     /// <summary>
-    /// Applies the verdicts of a holder. Only the holder of a record puts it back. But any verdict that ends a record counts, even a late
+    /// Applies the statuses of a holder. Only the holder of a record puts it back. But any verdict that ends a record counts, even a late
     /// one, since the work is done. A repeated verdict changes nothing.
     /// </summary>
     /// <returns>How many records that somebody held were accepted.</returns>

@@ -17,7 +17,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <summary>
 /// Turns the dead records of one share partition into dead letters (KIP-1191), as the source of a <see cref="Shipper"/>. The shipment is
 /// stored in the share state, and its records are archived when it has arrived. While the topic is missing or refuses them all, or its
-/// owner lacks a right, they wait. A single record that it does not take becomes a pointer, and counts as lost.
+/// owner lacks a permission, they wait. A single record that it does not take becomes a pointer, and counts as lost.
 /// </summary>
 internal sealed class DeadLetterWriter(SharePartition queue, QueueServices services) : IShipmentSource
 {
@@ -31,7 +31,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>The dead letters of the current shipment.</summary>
     private List<QueueNotes.DeadLetter> _letters = [];
 
-    /// <summary>Whether they are copies. Only a plan checks the owner's right to read, so a later setting must not change that.</summary>
+    /// <summary>
+    /// Whether they are copies. Only a plan checks the owner's permission to read, so a later setting must not change that.
+    /// </summary>
     private bool _wantsCopies;
 
     /// <summary>The letter that the topic has just refused alone, although its settings here allow it.</summary>
@@ -50,7 +52,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     public WaitReason? WaitReason => queue.WaitReason;
 
-    /// <summary>A shipment that outlasts its setting must get neither the rights of the node nor those of the next topic's owner.</summary>
+    /// <summary>
+    /// A shipment that outlasts its setting must get neither the permissions of the node nor those of the next topic's owner.
+    /// </summary>
     private Caller? OwnerOfFormerTopic =>
         queue.InFlight is { } stored && stored.TopicId != services.Image.FindTopic(Topic)?.Id ? Caller.TryParse(stored.Owner) : null;
 
@@ -211,7 +215,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
 
     /// <summary>
-    /// Kafka's default prefix stands in for the rights that it does not check. It would keep a tenant from its own names.
+    /// Kafka's default prefix stands in for the permissions that it does not check. It would keep a tenant from its own names.
     /// </summary>
     private WaitReason? FaultOfName(string name)
     {

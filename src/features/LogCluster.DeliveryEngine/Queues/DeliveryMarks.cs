@@ -8,7 +8,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <code>
 /// the queue          so the mark
 /// delivers           is stored a lead ahead, again when half of that is used. The lead follows the rate, so no delivery waits
-/// rests              comes back to the last delivery; while the queue has consumers and no hold, the smallest lead stays
+/// rests              comes back to the last delivery; while the queue has consumers and no pause, the smallest lead stays
 /// stops              comes back to the last delivery, and stays there
 /// moves              can no longer be written, so the former leader sends its exact place to the next one
 /// </code>

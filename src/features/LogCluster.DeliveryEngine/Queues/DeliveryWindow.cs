@@ -15,16 +15,16 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <code>
 /// from        to          when
 /// Blocked     Available   it is admitted, and no earlier record of its key is open
-/// Blocked     BackingOff  a former leader has delivered it, so its back-off may still run
+/// Blocked     BackingOff  a former leader has delivered it, so its backoff may still run
 /// Available   Acquired    a member fetches it, or it is pushed to a consumer
 /// Available   Archiving   it is the next one, and has expired, has no attempt left, or makes the queue too long
 /// Available   Done        retention has deleted it, or a purge
 /// Acquired    Acquired    a member renews its lock, or fetches it again from a new leader
 /// Acquired    Available   it has not reached the client, or the broker has spoiled the attempt. Blocked, if it could not be offered
-/// Acquired    BackingOff  its holder gives it back, or the lock ends; without a back-off it is Available at once
+/// Acquired    BackingOff  its holder gives it back, or the lock ends; without a backoff it is Available at once
 /// Acquired    Archiving   its holder rejects it, or its last attempt ends
 /// Acquired    Done        its holder accepts it, or the log has lost it
-/// BackingOff  Available   the back-off ends
+/// BackingOff  Available   the backoff ends
 /// Archiving   Done        its dead letter has arrived; at once if dead records go nowhere
 /// any other   Acquired, Archiving or Done: a former leader, or one of its holders, says so
 /// </code>
@@ -35,13 +35,13 @@ public sealed class DeliveryWindow
     /// <summary>Keeps the state of a share group below a megabyte, which Kafka's coordinators can write too.</summary>
     internal const int OpenRecordsLimit = 20_000;
 
-    /// <summary>A window may always hold so many records, so that every queue goes on when memory is short.</summary>
+    /// <summary>A window may always hold so many records, so that every queue continues when memory is short.</summary>
     internal const int OpenRecordsMin = 16;
 
     /// <summary>The memory of an open record, with its places in the collections below.</summary>
     internal const int OpenRecordBytes = 250;
 
-    /// <summary>A record for a consumer that waits has so long to arrive. So a time to live of 0 means now or never.</summary>
+    /// <summary>A record for a consumer that waits has so long to arrive. So a TTL of 0 means now or never.</summary>
     private const int ArrivalMs = 1_000;
 
     /// <summary>Limits the wait of an expired record for a busy consumer.</summary>
@@ -110,7 +110,7 @@ public sealed class DeliveryWindow
 
     public QueueSettings Settings { get; set; }
 
-    /// <summary>No time to live counts, because the records were restored from a backup.</summary>
+    /// <summary>No TTL counts, because the records were restored from a backup.</summary>
     public bool SuspendsExpiry { get; init; }
 
     public MemberLocks Members { get; }
@@ -177,7 +177,7 @@ public sealed class DeliveryWindow
 
     public bool HasChanges => _backlog.HasChanges || Dead.HasChanges || Annotations.HasChanges || Marks?.HasChanges == true;
 
-    /// <summary>When the next lock or back-off ends.</summary>
+    /// <summary>When the next lock or backoff ends.</summary>
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
 
     /// <summary>When the next available record expires, on the wall clock. As in RabbitMQ, no later one expires before it.</summary>
@@ -222,7 +222,7 @@ public sealed class DeliveryWindow
 
     private OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
 
-    /// <summary>Call it before each other change. It ends the locks and back-offs that are due, so a late acknowledgement fails.</summary>
+    /// <summary>Call it before each other change. It ends the locks and backoffs that are due, so a late acknowledgement fails.</summary>
     /// <param name="log">The offsets that holders may get.</param>
     public void Advance(long monotonicMs, long wallClockMs, (long Start, long End) log)
     {

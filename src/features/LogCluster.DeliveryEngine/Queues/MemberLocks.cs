@@ -96,7 +96,7 @@ public sealed class MemberLocks
                     return ErrorCode.InvalidRecordState;
             }
         }
-        // A refused renewal must not take the verdicts beside it along: those jobs are done, and would be delivered again.
+        // A refused renewal must not take the statuses beside it along: those jobs are done, and would be delivered again.
         var refusedCount = Settings.AllowsRenewal ? 0 : acknowledged.RemoveAll(one => one.Type == AcknowledgeType.Renew);
         Apply(acknowledged, NewLock(memberId));
         return refusedCount == 0 ? ErrorCode.None : ErrorCode.InvalidRecordState;
@@ -224,7 +224,7 @@ public sealed class MemberLocks
             Unlock(record);
             record.DeliveryCount--;
             Invariant.Check(record.DeliveryCount >= 0);
-            // Without a known member, the record may have been in a back-off instead.
+            // Without a known member, the record may have been in a backoff instead.
             _window.Offer(record, acquisition.MemberId == StoredLocks.UnknownMember ? Settings.BackoffAfter(record.DeliveryCount) : 0);
         }
     }

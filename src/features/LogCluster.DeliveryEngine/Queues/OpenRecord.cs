@@ -77,14 +77,14 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
 }
 
 /// <summary>All that a <see cref="DeliveryWindow"/> knows of the content of a message.</summary>
-/// <param name="TimestampMs">Its time to live counts from here, on the wall clock. Negative if it never expires.</param>
+/// <param name="TimestampMs">Its TTL counts from here, on the wall clock. Negative if it never expires.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct MessageFacts(long TimestampMs)
 {
     /// <summary>The facts of a record whose batch was not unpacked.</summary>
     public static MessageFacts Unknown { get; } = new(TimestampMs: -1);
 
-    /// <summary>Its own time to live, which can only shorten that of the queue.</summary>
+    /// <summary>Its own TTL, which can only shorten that of the queue.</summary>
     public long TtlMs { get; init; } = long.MaxValue;
 
     /// <summary>Counts towards the length of its queue.</summary>

@@ -76,7 +76,7 @@ public sealed record LengthLimit(long CountMax, long BytesMax, bool DropsHead);
 /// <summary>Knows where the records of a declared queue have their properties. Thread-safe.</summary>
 public interface IMessageFormat
 {
-    /// <summary>Reads the time, the time to live and the priority of a message. Any producer may have written the record.</summary>
+    /// <summary>Reads the time, the TTL and the priority of a message. Any producer may have written the record.</summary>
     MessageFacts FactsOf(in RecordView record);
 }
 

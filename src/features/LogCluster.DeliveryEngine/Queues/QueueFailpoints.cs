@@ -25,7 +25,7 @@ public class QueueFailpoints
     /// <summary>A delivery is stored before the member gets it, so the next leader knows which keys are in work.</summary>
     public virtual bool StoresDeliveries => true;
 
-    /// <summary>The stored count lacks the running attempt, so a fail-over uses none.</summary>
+    /// <summary>The stored count lacks the running attempt, so a failover uses none.</summary>
     public virtual int StoredCountWhileHeld(int deliveryCount) => deliveryCount - 1;
 
     /// <summary>A lock that ends because of the broker uses no attempt.</summary>
@@ -38,7 +38,7 @@ public class QueueFailpoints
 
     public virtual bool WaitsForEarlierOfKey => true;
 
-    /// <summary>A record stays for its whole time to live, which its own can shorten.</summary>
+    /// <summary>A record stays for its whole TTL, which its own can shorten.</summary>
     public virtual long TtlMs(long ofRecord, long ofQueue) => Math.Min(ofRecord, ofQueue);
 
     /// <summary>A queue that drops its head keeps as many records as its limit allows.</summary>
@@ -52,7 +52,7 @@ public class QueueFailpoints
     /// <summary>A consumer gets a record only when the next leader would flag it as redelivered.</summary>
     public virtual bool WaitsForDeliveryMarks => true;
 
-    /// <summary>The state does not say when a back-off or a lock began, so a new leader waits for a whole one.</summary>
+    /// <summary>The state does not say when a backoff or a lock began, so a new leader waits for a whole one.</summary>
     public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
 
     public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.None;

@@ -137,7 +137,7 @@ public sealed record QueueSettings
 }
 
 /// <summary>The settings that count when a record enters the window. After a change the share partition is loaded again.</summary>
-/// <param name="ReadsTtl">The group lets records expire, so their times and the header with a time to live count.</param>
+/// <param name="ReadsTtl">The group lets records expire, so their times and the header with a TTL count.</param>
 public sealed record ScanSettings(bool ReadsCommitted = false, bool OrdersByKey = false, bool ReadsTtl = false)
 {
     /// <summary>Null unless the queue is declared.</summary>

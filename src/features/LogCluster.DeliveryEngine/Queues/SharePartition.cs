@@ -24,7 +24,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// either, and their locks are excused.
 /// </para>
 /// <para>A queue that delivers nothing for some seconds rests: its window shrinks, and its loop sleeps until something happens.</para>
-/// <para>Invariants: at most one write is under way, and the stored start offset never goes back once the window is loaded.</para>
+/// <para>Invariants: at most one write is in progress, and the stored start offset never goes back once the window is loaded.</para>
 /// </summary>
 public sealed class SharePartition : IOffsetWaiter
 {
@@ -429,7 +429,7 @@ public sealed class SharePartition : IOffsetWaiter
             window.Shrink(keptCount: HasSurplus ? _feeder.AffordableCount(window) : int.MaxValue);
     }
 
-    /// <summary>The notes from which the group gets its verdict.</summary>
+    /// <summary>The notes from which the group gets its status.</summary>
     private QueueNotes DescribeUse(DeliveryWindow window)
     {
         var settings = window.Settings;
@@ -498,7 +498,7 @@ public sealed class SharePartition : IOffsetWaiter
             window.Members.Excuse(memberId: null);
         var before = TimersOf(window);
         window.Advance(monotonicMs, _services.Runtime.WallClockMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
-        // The loop may be about to sleep, and would miss the end of a lock or a back-off.
+        // The loop may be about to sleep, and would miss the end of a lock or a backoff.
         if (before != TimersOf(window))
             Wake();
         return window;

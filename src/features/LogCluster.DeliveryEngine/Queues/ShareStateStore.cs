@@ -67,7 +67,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         );
     }
 
-    /// <summary>Repeats a write until it succeeds, is refused for good, or the share partition closes.</summary>
+    /// <summary>Repeats a write until it succeeds, is refused permanently, or the share partition closes.</summary>
     public async Task<ErrorCode> WriteAsync(ShareState change)
     {
         while (true)

@@ -56,7 +56,7 @@ internal enum CronAuthorization : sbyte
 {
     Allowed = 0,
 
-    /// <summary>Its author has lost WRITE on the exchange. The message stays, and repeats again when the right is back.</summary>
+    /// <summary>Its author has lost WRITE on the exchange. The message stays, and repeats again when the permission is back.</summary>
     Suspended = 1,
 
     /// <summary>The cluster has an authorizer, but the message names no author. It repeats all the same.</summary>

@@ -201,7 +201,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         message.Headers is [.., var last]
         && (HopOf(last)?.Target == exchange || last.Name.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal));
 
-    /// <summary>A forwarded message is only data: its producer need not have any right on this exchange.</summary>
+    /// <summary>A forwarded message is only data: its producer need not have any permission on this exchange.</summary>
     private ExchangeAction ActionOf(ExchangeMessage message)
     {
         return message.Text(QueueHeaders.Action) switch

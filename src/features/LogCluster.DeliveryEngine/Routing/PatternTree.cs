@@ -65,7 +65,7 @@ public sealed class PatternTree<TBinding>
             return [];
         List<Branch> reached = [];
         List<Branch> former = [];
-        // A hash stays reached for good, and no other branch can be reached twice for one word.
+        // A hash stays reached permanently, and no other branch can be reached twice for one word.
         HashSet<Branch>? hashes = null;
         Enter(_root);
         foreach (var word in WordsOf(key))

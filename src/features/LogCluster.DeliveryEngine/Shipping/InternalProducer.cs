@@ -88,7 +88,7 @@ public interface IInternalProducer
 }
 
 /// <summary>The circumstances of one attempt to send a shipment; see <see cref="RoutedBatch"/>.</summary>
-/// <param name="Owner">Null sends with the rights of the node.</param>
+/// <param name="Owner">Null sends with the permissions of the node.</param>
 public sealed record SendAttempt(Sender? Owner, Func<bool> IsAbandoned, bool IsRetry);
 
 /// <summary>A record for an <see cref="InternalProducer"/>, which gives it the current time unless it has a timestamp.</summary>

@@ -6,7 +6,7 @@ using LogCluster.Records;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>
-/// Moves the records of one source into their topic exactly once, across fail-overs. It is an idempotent producer whose sequences are
+/// Moves the records of one source into their topic exactly once, across failovers. It is an idempotent producer whose sequences are
 /// stored with the source. It handles one <see cref="Shipment"/> at a time:
 /// <code>
 /// 1. plan     the source chooses its next records, and each batch gets a producer id and a sequence
@@ -42,7 +42,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
     /// <summary>Limits the next plan. A refusal halves it, and it grows again with each shipment that arrives.</summary>
     private int _recordsMax = int.MaxValue;
 
-    /// <summary>The last owner of the source. A shipment does not get the rights of the node when its setting is removed.</summary>
+    /// <summary>The last owner of the source. A shipment does not get the permissions of the node when its setting is removed.</summary>
     private Sender? _owner;
 
     /// <summary>This shipper has sent the shipment before.</summary>
@@ -166,7 +166,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
         source.Store(null);
     }
 
-    /// <summary>The topic is deleted, or it fails for good while the source has been given another one.</summary>
+    /// <summary>The topic is deleted, or it fails permanently while the source has been given another one.</summary>
     private bool IsTargetGone(Shipment shipment, ErrorCode error)
     {
         var image = producer.Image;

@@ -154,7 +154,7 @@ internal sealed class LogStore
     /// <summary>Has the next commit write the memtables, unless they are too small to be worth it.</summary>
     public void FreeMemory() => _wantsCheckpoint |= Exceeds(memoryBytesMax: 0);
 
-    /// <summary>Makes the next commits copy the tables below the offset to the end of the log, so that retention can go on.</summary>
+    /// <summary>Makes the next commits copy the tables below the offset to the end of the log, so that retention can continue.</summary>
     public void RewriteBelow(long offset)
     {
         WriteShared();

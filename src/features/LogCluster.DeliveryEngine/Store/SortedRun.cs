@@ -12,7 +12,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// index   a Bloom filter, and for each page: its last key and its address            StoreIndex
 /// page    keys with their values or tombstones                                       StorePage, 16 KB
 /// </code>
-/// So a look-up is three binary searches, and reads at most an index and a page. Keys below the floor count as deleted.
+/// So a lookup is three binary searches, and reads at most an index and a page. Keys below the floor count as deleted.
 /// </summary>
 internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
 {

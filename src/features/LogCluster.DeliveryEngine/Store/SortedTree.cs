@@ -19,7 +19,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
     private readonly List<RunMerge> _merges = [];
 
-    /// <summary>Tunes the tree for look-ups by a hash in the high half of the key: it gets Bloom filters, and fewer runs.</summary>
+    /// <summary>Tunes the tree for lookups by a hash in the high half of the key: it gets Bloom filters, and fewer runs.</summary>
     public bool IsHashed { get; set; }
 
     /// <summary>Selects the entries that have expired. Merges drop them, so reads may or may not still find them.</summary>
@@ -168,7 +168,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
 
     private bool IsInput(SortedRun run) => _merges.Exists(merge => merge.Inputs.Contains(run));
 
-    /// <summary>A merge that is under way. Its progress is not stored, so the next leader begins it again.</summary>
+    /// <summary>A merge that is in progress. Its progress is not stored, so the next leader begins it again.</summary>
     private sealed record RunMerge(List<SortedRun> Inputs, SortedRun Output)
     {
         public StoreKey Next { get; set; } = StoreKey.Min;

@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
 /// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
 /// </summary>
-/// <param name="version">Of this program. Without one the node responds as release 0.9.0 does.</param>
+/// <param name="version">Of this binary. Without one the node responds as release 0.9.0 does.</param>
 public sealed class ApiVersionsHandler(
     MetadataCache metadata,
     RaftDriver raft,

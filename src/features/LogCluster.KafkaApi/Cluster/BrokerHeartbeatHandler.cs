@@ -47,7 +47,7 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFail
     private async Task ReportWhenClosedAsync(Connection connection)
     {
         await connection.Closed;
-        // The broker may have opened another connection, because this one did not answer in time.
+        // The broker may have opened another connection, because this one did not respond in time.
         if (!_brokers.TryRemove(connection, out var broker) || _brokers.Values.Any(other => other.Broker == broker.Broker))
             return;
         try

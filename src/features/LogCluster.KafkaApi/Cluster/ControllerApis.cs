@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// The APIs that the active controller answers, wherever it runs. An API to which this node adds work, such as CreateTopics, has its own
+/// The APIs that the active controller responds, wherever it runs. An API to which this node adds work, such as CreateTopics, has its own
 /// handler.
 /// </summary>
 public static class ControllerApis
@@ -155,7 +155,7 @@ public static class ControllerApis
         };
 }
 
-/// <summary>Sends a request to the active controller and returns its response, or an error if no controller can answer.</summary>
+/// <summary>Sends a request to the active controller and returns its response, or an error if no controller can respond.</summary>
 /// <param name="needs">The operation on the cluster that the caller must be allowed.</param>
 /// <param name="reject">Puts the error where clients of this API look for it.</param>
 public sealed class ControllerHandler<TRequest, TResponse>(

@@ -68,7 +68,7 @@ internal sealed class GatewayClient : IRequestRouter
         Links.IsSplit = false;
         var isFetch = frame.Span is [0, (byte)ApiKey.Fetch, ..];
         var run = Node.Table.Start(frame, _connection, _connection.Caller, usage, new(this, IsSplit: false));
-        // Forwarded records are in memory, so a tool that does not read must not have many fetches under way.
+        // Forwarded records are in memory, so a tool that does not read must not have many fetches in progress.
         return isFetch ? new(ApiTable.EndOf(run.Response), run.Response) : run;
     }
 

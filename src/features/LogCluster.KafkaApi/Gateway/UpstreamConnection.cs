@@ -253,7 +253,7 @@ internal sealed partial class UpstreamConnection : IDisposable
         };
         using (var response = await connection.SendAsync(greeting, SignalVersion, ConnectTimeMax))
         {
-            // A broker that has skipped the field would serve the client with the rights of this node.
+            // A broker that has skipped the field would serve the client with the permissions of this node.
             if (!response.Body.TookClient)
             {
                 LogGatewayRefused(_node.Log, _broker.Id, ReasonOf(response.Body.ErrorCode));

@@ -45,7 +45,7 @@ internal static class GroupApis
 }
 
 /// <summary>
-/// JoinGroup 0-9: adds a member to its group and answers with the next generation. From version 4 on a dynamic member first gets an id
+/// JoinGroup 0-9: adds a member to its group and responds with the next generation. From version 4 on a dynamic member first gets an id
 /// (KIP-394), from 5 on there are static members (KIP-345), from 9 on the coordinator may tell a leader to skip the assignment (KIP-814).
 /// </summary>
 /// <param name="waiting">A large join needs its size from this budget until the rebalance ends. Without room its client retries.</param>

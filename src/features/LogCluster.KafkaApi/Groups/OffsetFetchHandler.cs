@@ -38,7 +38,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         var response = new OffsetFetchResponse { Groups = await running.InOrderAsync() };
         if (request.WantsNotes)
         {
-            // A verdict makes the leaders of the group's partitions read their logs.
+            // A status makes the leaders of the group's partitions read their logs.
             var startedAt = time.GetTimestamp();
             await AddNotesAsync(response, request.WantsVerdicts, context.Access);
             context.Usage?.Charge(time.GetElapsedTime(startedAt));

@@ -15,7 +15,7 @@ namespace LogCluster.KafkaApi.Records;
 /// <summary>
 /// ListOffsets 1-11: finds an offset by timestamp or by a special value: -1 latest (for read_committed the last stable offset), -2
 /// earliest, -3 largest timestamp (7+), -4 earliest on disk (8+), -5 latest in the bucket (9+), -6 earliest that is not in the bucket
-/// (11+). Only the leader answers. Replicas see its whole log. A new leader that does not know its high watermark yet returns an error
+/// (11+). Only the leader responds. Replicas see its whole log. A new leader that does not know its high watermark yet returns an error
 /// (KIP-207). A search in the bucket that takes too long gives REQUEST_TIMED_OUT (KIP-1075). Its downloads count against the
 /// fetch quota.
 /// </summary>

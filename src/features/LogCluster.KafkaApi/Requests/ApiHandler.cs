@@ -41,7 +41,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
 
     public virtual bool IsPipelined => false;
 
-    /// <summary>The whole request goes on to <see cref="HandleAsync"/>.</summary>
+    /// <summary>The whole request continues to <see cref="HandleAsync"/>.</summary>
     protected static Admission Allowed => default;
 
     /// <summary>Checks nothing here: <see cref="HandleAsync"/>, or the service that it calls, authorizes each resource.</summary>

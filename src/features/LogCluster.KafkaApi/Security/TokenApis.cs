@@ -73,7 +73,7 @@ public sealed class CreateDelegationTokenHandler(ControllerClient controller, Me
     {
         if (!TokenApis.IsOpenTo(call.Caller))
             return Reject(ErrorCode.DelegationTokenRequestNotAllowed);
-        // An owner of another type would pass the ACLs of that type, and then log in as the user of its name.
+        // An owner of another type would pass the ACLs of that type, and then authenticate as the user of its name.
         if (
             DelegationTokens.OwnerOf(request, call.Caller.Principal).Type != Principal.UserType
             || request.Renewers.Exists(renewer => renewer.PrincipalType != Principal.UserType)

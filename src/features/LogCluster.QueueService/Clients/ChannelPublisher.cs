@@ -94,7 +94,7 @@ internal sealed class ChannelPublisher
     public async Task CommitAsync()
     {
         var refusedCount = _refusedCount;
-        // The right may have been revoked since the publish.
+        // The permission may have been revoked since the publish.
         foreach (
             var entry in _transaction
                 .SelectMany(routed => routed.Exchange is null ? routed.Queues : (IEnumerable<Destination>)[routed.Exchange])

@@ -197,7 +197,7 @@ internal sealed class QueueOperations(ClientSession session)
         queue.RequireSame("x-queue-type", arguments.Type, new QueueArguments(queue.Arguments).Type);
         foreach (var argument in arguments.Compared)
             queue.RequireSame(argument, request.Arguments);
-        // An unchanged program may use a queue that somebody has declared over a topic for it.
+        // An unchanged binary may use a queue that somebody has declared over a topic for it.
         if (arguments.Topic is not null)
             queue.RequireSame("x-topic", request.Arguments);
     }

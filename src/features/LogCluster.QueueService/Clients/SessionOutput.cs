@@ -5,7 +5,7 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Gathers the frames of a turn, so that they leave with one system call. While the client does not read, small frames go on gathering.
+/// Gathers the frames of a turn, so that they leave with one system call. While the client does not read, small frames continue gathering.
 /// </summary>
 internal sealed class SessionOutput(ClientSession session)
 {

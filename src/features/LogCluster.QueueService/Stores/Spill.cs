@@ -18,7 +18,7 @@ namespace LogCluster.QueueService.Stores;
 /// than it leaves of that share.
 /// </para>
 /// <code>
-/// timestamp (8) | time to live (8) | size of the body (4) | checksum of the message (4) | message
+/// timestamp (8) | TTL (8) | size of the body (4) | checksum of the message (4) | message
 /// </code>
 /// </summary>
 internal sealed class Spill(AmqpContext node, Principal? user)

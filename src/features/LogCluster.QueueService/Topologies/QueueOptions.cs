@@ -41,7 +41,8 @@ internal sealed class QueueOptions
         Overflow = (lengthMax ?? bytesMax) is null ? Overflow.None : OverflowOf(First(OverflowKey)?.Text) ?? Overflow.DropHead;
         DeadLetterExchange = First(ExchangeKey)?.Text;
         DeadLetterKey = First(RoutingKey)?.Text;
-        // Through the default exchange and without a key, publishers choose the queue. An administrator's rights would reach every one.
+        // Through the default exchange and without a key, publishers choose the queue. An administrator's permissions would reach every
+        // one.
         var isOpenEnded = DeadLetterExchange == "" && DeadLetterKey is null && queue.Owner.Length > 0;
         DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
         DeadLetterKeyOwner =

@@ -216,7 +216,7 @@ public sealed class RemoteLogManager(
         }
         catch (IOException e)
         {
-            // The leaders of that topic are missing for a moment in each fail-over and start.
+            // The leaders of that topic are missing for a moment in each failover and start.
             if (log.AwaitsCopy && replica.IsLeader && !_wakes.IsClosed)
                 log.Remote.Report(BucketOperation.Copy, e.Message);
             Observe(log, log.AwaitsCopy);

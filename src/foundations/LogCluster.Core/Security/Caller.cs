@@ -8,7 +8,7 @@ public sealed record Caller(Principal Principal, string Host)
 {
     private const string HostMark = " at ";
 
-    /// <summary>The client logged in with a delegation token, so it may not obtain or renew tokens (KIP-48).</summary>
+    /// <summary>The client authenticated with a delegation token, so it may not obtain or renew tokens (KIP-48).</summary>
     public bool IsTokenAuthenticated { get; init; }
 
     /// <summary>A client that has shown neither credentials nor a certificate.</summary>

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace LogCluster.Core.Security;
 
-/// <summary>A server checks a password with these values. They do not suffice to log in (RFC 5802, section 3). Immutable.</summary>
+/// <summary>A server checks a password with these values. They do not suffice to authenticate (RFC 5802, section 3). Immutable.</summary>
 public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] ServerKey, int Iterations)
 {
     public const int IterationsMin = 4_096;

@@ -5,7 +5,7 @@ namespace LogCluster.Core.Security;
 /// <summary>Keeps secrets out of the values that are shown or logged.</summary>
 public static class Secrets
 {
-    /// <summary>Stands in the place of a secret.</summary>
+    /// <summary>Stands in place of a secret.</summary>
     public const string Hidden = "[hidden]";
 
     /// <summary>

@@ -97,8 +97,8 @@ internal sealed class EventLoop : SynchronizationContext
     private bool HasWork => !_queue.IsEmpty || !_lowPriorityQueue.IsEmpty;
 
     /// <summary>
-    /// Completes when slow work may go on. Only one such waiter continues between two polls, so that other connections do not wait for all
-    /// of them.
+    /// Completes when slow work may continue. Only one such waiter continues between two polls, so that other connections do not wait for
+    /// all of them.
     /// </summary>
     public static Task YieldAfterSlowCallbackAsync()
     {

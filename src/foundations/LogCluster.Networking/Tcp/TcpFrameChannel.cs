@@ -135,7 +135,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
         if (mustYield)
             await EventLoop.YieldAfterSlowCallbackAsync();
 
-        // A closed connection must not go on with frames that were read ahead.
+        // A closed connection must not continue with frames that were read ahead.
         if (_closing.IsCancellationRequested)
             throw ClosedHere();
         if (!await FillAsync(_header, endAllowed: true))
@@ -200,7 +200,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private async ValueTask<PooledBuffer> RentAsync(int size, int heldBytes, bool isSmall = false)
     {
         var budget = _hasReceived || size > UnbudgetedFirstFrameBytesMax ? _restriction?.Budget ?? _receiveBudget : null;
-        // The first request is the one after the login.
+        // The first request is the one after authentication.
         _hasReceived = _restriction is null;
         if (isSmall && budget?.TryAcquireOrSpare(size) is { } granted)
             budget = granted;

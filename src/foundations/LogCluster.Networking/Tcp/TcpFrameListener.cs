@@ -8,7 +8,7 @@ internal sealed class TcpFrameListener(PeerAddress address, IReadOnlyList<Socket
     /// <summary>The pause after a failed accept, for example without free file descriptors, so that the loop does not spin.</summary>
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>The accepts under way, the oldest first, so that a busy address does not starve another.</summary>
+    /// <summary>The accepts in progress, the oldest first, so that a busy address does not starve another.</summary>
     private readonly List<(Socket Socket, Task<IFrameChannel?> Channel)> _accepts = [];
 
     public PeerAddress Address => address;

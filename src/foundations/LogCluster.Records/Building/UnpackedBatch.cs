@@ -18,7 +18,7 @@ public sealed class UnpackedBatch
     private readonly long _belowOffset;
 
     /// <summary>Unpacks the records of a range of offsets. Of a batch that is damaged or too large, it has none.</summary>
-    /// <param name="aheadBytes">It goes on beyond <paramref name="lastOffset"/> until it has so many bytes.</param>
+    /// <param name="aheadBytes">It continues beyond <paramref name="lastOffset"/> until it has so many bytes.</param>
     /// <param name="decompressedBytesMax">Limits the work and the memory for a compressed batch.</param>
     public UnpackedBatch(in RecordBatchView batch, long firstOffset, long lastOffset, long aheadBytes, long decompressedBytesMax)
     {

@@ -1,6 +1,6 @@
 namespace LogCluster.Records.Compression;
 
-/// <summary>The codecs that exist, and whether their native libraries do. Published programs contain the libraries.</summary>
+/// <summary>The codecs that exist, and whether their native libraries do. Published binaries contain the libraries.</summary>
 public static class CodecSupport
 {
     /// <summary>The largest assigned codec id plus one.</summary>
@@ -12,7 +12,7 @@ public static class CodecSupport
     public static string? FindProblem(CompressionCodec codec) =>
         (uint)codec < CodecCount ? null : $"Compression codec {(int)codec} is not assigned.";
 
-    /// <summary>Tries a call, because a published program has no file to look for.</summary>
+    /// <summary>Tries a call, because a published binary has no file to look for.</summary>
     internal static bool CanCall(Action library)
     {
         try

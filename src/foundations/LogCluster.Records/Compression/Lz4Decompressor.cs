@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 namespace LogCluster.Records.Compression;
 
 /// <summary>
-/// LZ4 frames by liblz4. Accepts only what Kafka's clients can read, as other frames must not get into a log: one frame of version 1 with
+/// LZ4 frames by liblz4. Accepts only what Kafka clients can read, as other frames must not get into a log: one frame of version 1 with
 /// independent blocks and no dictionary. Like Kafka it ignores bytes after the frame.
 /// </summary>
 internal sealed unsafe class Lz4Decompressor : Decompressor

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>Recognises records that wait on purpose: by the group's setting, by a back-off, or by the name of a retry topic.</summary>
+/// <summary>Recognises records that wait on purpose: by the group's setting, by a backoff, or by the name of a retry topic.</summary>
 internal static class ExpectedDelay
 {
     /// <summary>The delay that is assumed for a name such as <c>orders-retry-2</c>, which does not tell it.</summary>

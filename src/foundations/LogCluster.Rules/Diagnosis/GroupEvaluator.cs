@@ -1,6 +1,6 @@
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>The rules of a verdict, which the metrics of a node and logctl share. A pure function.</summary>
+/// <summary>The rules of a status, which the metrics of a node and logctl share. A pure function.</summary>
 public static class GroupEvaluator
 {
     private const int LoopJoinsMin = 3;
@@ -71,7 +71,7 @@ public static class GroupEvaluator
     private static bool HasNewMember(GroupSample group, GroupMemory memory) =>
         memory.Joins is [.., var last] && group.AtMs - last.AtMs < memory.WindowMs;
 
-    /// <summary>The joins of a client that has joined far more often than it has members, and whose rhythm goes on.</summary>
+    /// <summary>The joins of a client that has joined far more often than it has members, and whose rhythm continues.</summary>
     private static List<ClientJoin> FindLoop(GroupSample sample, GroupMemory memory) =>
         (
             from joins in memory.Joins.GroupBy(one => one.Client, (_, same) => same.ToList(), StringComparer.Ordinal)

@@ -4,13 +4,13 @@ using LogCluster.Core;
 
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>The part of a group's past that a verdict needs. Its size does not grow with time. Immutable.</summary>
+/// <summary>The part of a group's past that a status needs. Its size does not grow with time. Immutable.</summary>
 /// <param name="WindowMs">A group may stand still or stay behind for this long before that means anything.</param>
 public sealed record GroupMemory(long WindowMs)
 {
     public const int SamplesPerWindow = 8;
 
-    /// <summary>Joins and losses count so long. By default, that covers three restarts at Kubernetes' longest back-off.</summary>
+    /// <summary>Joins and losses count so long. By default, that covers three restarts at Kubernetes' longest backoff.</summary>
     private const int RememberedWindows = 10;
 
     private const int JoinsMax = 64;

@@ -14,7 +14,7 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
 
     public bool IsRebalancing { get; init; }
 
-    /// <summary>True while an operator holds the group. False while a member that hangs keeps its partitions.</summary>
+    /// <summary>True while an operator pauses the group. False while a member that hangs keeps its partitions.</summary>
     public bool IsHeld { get; init; }
     public long ExpectedDelayMs { get; init; }
 

@@ -33,7 +33,7 @@ public sealed record PartitionVerdict(PartitionSample Sample, Condition Conditio
     public double? SecondsLeft => ReadPerSecond > WrittenPerSecond ? Sample.Lag.Records / (ReadPerSecond - WrittenPerSecond) : null;
 }
 
-/// <summary>The verdicts, by rising urgency. Their names appear in metrics and in JSON.</summary>
+/// <summary>The statuses, by rising urgency. Their names appear in metrics and in JSON.</summary>
 public enum Condition
 {
     /// <summary>No member reads, and the lag is not known to grow.</summary>

@@ -9,8 +9,8 @@ namespace LogCluster.Security.Sasl;
 /// </summary>
 /// <remarks>
 /// Each address has a leaky bucket: a wrong password adds to its debt, and time pays that off. The outcome of a login waits for the debt
-/// beyond a burst, so more connections bring no more guesses. A right password waits as long as a wrong one, or silence would be an answer.
-/// Many clients may share an address, so only the names that failed from there wait, until those are so many that all do.
+/// beyond a burst, so more connections bring no more guesses. A right password waits as long as a wrong one, or silence would be a
+/// response. Many clients may share an address, so only the names that failed from there wait, until those are so many that all do.
 /// A name that has authenticated from the address, and has not failed there since, is exempt.
 /// </remarks>
 public sealed class AuthenticationThrottle(TimeProvider time)

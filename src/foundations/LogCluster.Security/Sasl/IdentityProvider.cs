@@ -14,7 +14,7 @@ internal sealed class IdentityProvider(string name, Uri address, TlsContext? tru
 {
     private const int ResponseBytesMax = 1 << 20;
 
-    /// <summary>While the first name server is down, the first look-up alone takes five seconds.</summary>
+    /// <summary>While the first name server is down, the first lookup alone takes five seconds.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(10);
 
     public string Name => name;

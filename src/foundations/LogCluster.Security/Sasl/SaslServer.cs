@@ -29,7 +29,7 @@ public sealed class SaslServer
     /// <summary>The check of tokens; null without OAUTHBEARER.</summary>
     public OAuthServer? OAuth { get; private set; }
 
-    /// <summary>Whether the users of the metadata can log in here.</summary>
+    /// <summary>Whether the users of the metadata can authenticate here.</summary>
     public bool HasScram => _scram.Count > 0;
 
     /// <summary>Whether the configuration names this user for PLAIN.</summary>
@@ -84,7 +84,7 @@ public sealed class SaslServer
         }
     }
 
-    /// <summary>Strimzi's plug-in and Kafka's validator of unsigned tokens take their rules from JAAS options.</summary>
+    /// <summary>Strimzi's plugin and Kafka's validator of unsigned tokens take their rules from JAAS options.</summary>
     private static void RefuseForeignTokenRules(SecuritySettings settings)
     {
         foreach (var option in JaasOptions.Of(settings).Keys)

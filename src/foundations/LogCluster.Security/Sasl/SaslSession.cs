@@ -16,7 +16,7 @@ namespace LogCluster.Security.Sasl;
 /// <param name="host">The address of the client.</param>
 public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesses, string host, TimeProvider time)
 {
-    /// <summary>Limits ApiVersions requests before the login. A client retries if its first version was too new.</summary>
+    /// <summary>Limits ApiVersions requests before authentication. A client retries if its first version was too new.</summary>
     private const int VersionRequestsMax = 4;
 
     private SaslOffer? _offer;
@@ -26,7 +26,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
     private long _startedAt;
     private TimeSpan? _lifetime;
 
-    /// <summary>The user that has logged in; null before the first login.</summary>
+    /// <summary>The user that has authenticated; null before the first authentication.</summary>
     public Identity? Identity { get; private set; }
 
     /// <summary>Why the connection ends, for the log. The client learns less.</summary>
@@ -56,7 +56,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         );
     }
 
-    /// <summary>Whether the time of the last login is over. From any thread.</summary>
+    /// <summary>Whether the time of the last authentication is over. From any thread.</summary>
     public bool HasExpired => time.GetElapsedTime(_startedAt) >= _lifetime;
 
     /// <inheritdoc cref="IConnectionGuard.LogInAsync"/>
@@ -168,7 +168,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         return int.CreateSaturating(Math.Ceiling(lifetime?.TotalMilliseconds ?? 0));
     }
 
-    /// <summary>Sends no response: clients retry after a closed connection, but give up after a failed login.</summary>
+    /// <summary>Sends no response: clients retry after a closed connection, but give up after a failed authentication.</summary>
     private GuardReply TurnAway(string? knownUser)
     {
         RefusedUser = knownUser;

@@ -3,13 +3,13 @@ using LogCluster.Networking;
 
 namespace LogCluster.Security.Sasl;
 
-/// <summary>The server's answer to one message of a client. Throws <see cref="LoginException"/> with the reason for the log.</summary>
+/// <summary>The server's response to one message of a client. Throws <see cref="LoginException"/> with the reason for the log.</summary>
 public delegate Task<SaslStep> SaslResponder(string message);
 
-/// <summary>Sends one message of a client, and returns the server's answer. Throws <see cref="IOException"/>.</summary>
+/// <summary>Sends one message of a client, and returns the server's response. Throws <see cref="IOException"/>.</summary>
 public delegate Task<string> SaslExchange(string message);
 
-/// <summary>An answer of the server, and what follows it.</summary>
+/// <summary>A response of the server, and what follows it.</summary>
 public abstract record SaslStep(string Answer)
 {
     public sealed record Challenge(string Answer, SaslResponder Next) : SaslStep(Answer);

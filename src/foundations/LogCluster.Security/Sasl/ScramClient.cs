@@ -13,7 +13,7 @@ public sealed class ScramClient(ScramMechanism mechanism, string user, string pa
     private volatile Salted? _salted;
 
     /// <summary>
-    /// Runs the client's side of a SCRAM login. Throws <see cref="IOException"/>, also if the server does not know the password.
+    /// Runs the client's side of a SCRAM authentication. Throws <see cref="IOException"/>, also if the server does not know the password.
     /// </summary>
     public async Task RunAsync(SaslExchange exchange)
     {

@@ -37,7 +37,9 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
 
     public bool Knows(string user) => accounts.FindUser(user, mechanism) is not null;
 
-    /// <summary>Checks a clear password, as in an HTTP Basic login, against the SCRAM credential or RabbitMQ's hash in it.</summary>
+    /// <summary>
+    /// Checks a clear password, as in an HTTP Basic authentication, against the SCRAM credential or RabbitMQ's hash in it.
+    /// </summary>
     public Task<bool> AcceptsAsync(string user, string password) =>
         LoginThreads.RunAsync(() =>
         {

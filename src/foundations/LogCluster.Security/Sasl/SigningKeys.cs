@@ -4,8 +4,8 @@ using Microsoft.IdentityModel.Tokens;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// The public keys of an OAuth provider (RFC 7517). They are read for the first login, when they are old, and for an unknown key. While the
-/// provider is down or has no keys, the last ones count, so it holds up no start. Thread-safe.
+/// The public keys of an OAuth provider (RFC 7517). They are read for the first authentication, when they are old, and for an unknown key.
+/// While the provider is down or has no keys, the last ones count, so it holds up no start. Thread-safe.
 /// </summary>
 internal sealed class SigningKeys(IdentityProvider provider, TimeSpan ageMax, TimeProvider time)
 {

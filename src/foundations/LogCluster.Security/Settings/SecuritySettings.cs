@@ -90,7 +90,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
 
     private TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Number(key));
 
-    /// <summary>A plug-in may be all that keeps somebody out, so it must not be ignored.</summary>
+    /// <summary>A plugin may be all that keeps somebody out, so it must not be ignored.</summary>
     public void RefuseJavaClasses()
     {
         foreach (var key in ClassKeys)

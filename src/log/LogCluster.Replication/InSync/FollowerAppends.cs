@@ -109,8 +109,8 @@ public sealed class FollowerAppends
     }
 
     /// <summary>
-    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same answer again and again, so the follower has to compare
-    /// the bounds of both logs, see <see cref="FollowFromBounds"/>.
+    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same response again and again, so the follower has to
+    /// compare the bounds of both logs, see <see cref="FollowFromBounds"/>.
     /// </summary>
     private FollowOutcome Truncate(in FollowerStep step)
     {
@@ -158,7 +158,9 @@ public sealed class FollowerAppends
         return outcome;
     }
 
-    /// <summary>Empties the log, and goes on where a segment in the bucket ends (KIP-405). Does nothing if the log has got there.</summary>
+    /// <summary>
+    /// Empties the log, and continues where a segment in the bucket ends (KIP-405). Does nothing if the log has got there.
+    /// </summary>
     public FollowOutcome StartBehindRemotePart(LeaderEpoch epoch, long leaderStartOffset, ReplicaStart start)
     {
         lock (_lock)

@@ -117,8 +117,8 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
 public interface IInSyncChanges
 {
     /// <summary>
-    /// Proposes one change for each of several partitions that this broker leads; the answers come in the order of the proposals. When the
-    /// task fails with <see cref="IOException"/> the outcome is unknown, and the caller proposes the same changes again.
+    /// Proposes one change for each of several partitions that this broker leads; the responses come in the order of the proposals. When
+    /// the task fails with <see cref="IOException"/> the outcome is unknown, and the caller proposes the same changes again.
     /// </summary>
     Task<IReadOnlyList<AlterPartitionResult>> ProposeAsync(IReadOnlyList<InSyncProposal> proposals);
 }

@@ -4,7 +4,7 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>
 /// The decisions on which the safety of in-sync replication rests, each a pure function. Production has this class alone; the simulator
-/// replaces single rules by mistakes, to show that it would notice them.
+/// replaces single rules by bugs, to show that it would notice them.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class InSyncFailpoints : DivergenceFailpoints

@@ -46,7 +46,7 @@ internal sealed class InSyncLeader
     public bool IsRecovering { get; private set; }
 
     /// <summary>
-    /// Applies newer metadata of the same epoch. The controller's answer to a proposal may have come first; then the ISR stays as it is,
+    /// Applies newer metadata of the same epoch. The controller's response to a proposal may have come first; then the ISR stays as it is,
     /// with the proposal that may be open.
     /// </summary>
     public void Update(PartitionLeadership leadership, long monotonicMs)

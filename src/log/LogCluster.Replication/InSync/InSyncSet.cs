@@ -25,7 +25,7 @@ internal sealed record InSyncSet(ImmutableArray<NodeId> Members, int PartitionEp
         return this with { Pending = proposal };
     }
 
-    /// <summary>The controller committed these members, as its answer or newer metadata says.</summary>
+    /// <summary>The controller committed these members, as its response or newer metadata says.</summary>
     public InSyncSet Commit(ImmutableArray<NodeId> members, int partitionEpoch)
     {
         Invariant.Check(partitionEpoch >= PartitionEpoch);
@@ -79,7 +79,7 @@ public readonly record struct InSyncMember(NodeId Broker, long BrokerEpoch)
     public const long UnknownEpoch = -1;
 }
 
-/// <summary>The controller's answer to a proposal; with an error the other values mean nothing.</summary>
+/// <summary>The controller's response to a proposal; with an error the other values mean nothing.</summary>
 /// <param name="PartitionEpoch">The new one, or that of the proposal when the ISR already was as proposed.</param>
 public sealed record AlterPartitionResult(
     ErrorCode Error,

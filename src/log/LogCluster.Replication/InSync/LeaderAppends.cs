@@ -239,8 +239,8 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Builds the result for a batch that was refused. As in Kafka, the answer has the log start offset when the records are at fault, and
-    /// not when their encoding or the log is.
+    /// Builds the result for a batch that was refused. As in Kafka, the response has the log start offset when the records are at fault,
+    /// and not when their encoding or the log is.
     /// </summary>
     private ProduceResult Refuse(ErrorCode error, string? message = null)
     {

@@ -91,7 +91,7 @@ public sealed class Partition
     /// <summary>True when another replica has all committed records, as far as the metadata here says.</summary>
     public bool HasOtherInSync => Leadership.InSyncReplicas.Any(replica => replica != _context.Self);
 
-    /// <summary>The duration of <see cref="HasLeaderLease"/>, counted from the response that a follower has answered.</summary>
+    /// <summary>The duration of <see cref="HasLeaderLease"/>, counted from the response that a follower has responded.</summary>
     public const int LeaderLeaseMs = InSyncLeader.LeaseMs;
 
     /// <summary>
@@ -384,10 +384,10 @@ public sealed class Partition
             _context.Proposed?.Invoke(this);
     }
 
-    /// <summary>The proposal that waits for the controller's answer; null without one.</summary>
+    /// <summary>The proposal that waits for the controller's response; null without one.</summary>
     public InSyncProposal? PendingProposal => Leader?.InSync.Pending;
 
-    /// <summary>Handles the controller's answer to a proposal; true when the proposal has to be sent again.</summary>
+    /// <summary>Handles the controller's response to a proposal; true when the proposal has to be sent again.</summary>
     public bool OnAlterPartitionResult(InSyncProposal proposal, AlterPartitionResult answer)
     {
         lock (_lock)
@@ -465,8 +465,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// The log directory has failed (KIP-112). The replica gives up its role and answers KAFKA_STORAGE_ERROR until the node is restarted,
-    /// whatever role the metadata gives.
+    /// The log directory has failed (KIP-112). The replica gives up its role and responds with KAFKA_STORAGE_ERROR until the node is
+    /// restarted, whatever role the metadata gives.
     /// </summary>
     public void TakeOffline()
     {

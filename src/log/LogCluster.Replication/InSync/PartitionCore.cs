@@ -12,7 +12,7 @@ namespace LogCluster.Replication.InSync;
 /// <see cref="Leader"/> may be read without.
 /// <code>
 /// any role --metadata of a later epoch--> leader, follower, or no role while the partition has no leader
-/// any role --Retire (closed, or log directory failed)--> no role, for good
+/// any role --Retire (closed, or log directory failed)--> no role, permanently
 /// </code>
 /// </summary>
 internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeadership leadership, long highWatermark)
@@ -21,7 +21,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     private volatile InSyncLeader? _leader;
     private bool _isRetired;
 
-    /// <summary>The last answer whose first batch had a later epoch: the epoch followed, and the end of the log.</summary>
+    /// <summary>The last response whose first batch had a later epoch: the epoch followed, and the end of the log.</summary>
     private (LeaderEpoch Epoch, long Offset)? _refused;
 
     /// <summary>The newest metadata of the partition.</summary>
@@ -101,7 +101,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
             : null;
 
     /// <summary>
-    /// Handles the controller's answer to a proposal. Returns true when the proposal has to be sent again. An answer that newer metadata
+    /// Handles the controller's response to a proposal. Returns true when the proposal has to be sent again. A response that newer metadata
     /// has overtaken changes nothing. After an error that says that the controller knows better, the larger ISR stays in force until its
     /// metadata comes.
     /// </summary>
@@ -136,7 +136,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         !_isRetired && _leader is null && Leadership.Leader != NodeId.None && Leadership.Epoch == epoch;
 
     /// <summary>
-    /// What the follower does to its log after an answer of its leader; null for an answer to an earlier fetch, which changes nothing.
+    /// What the follower does to its log after a response of its leader; null for a response to an earlier fetch, which changes nothing.
     /// </summary>
     public FollowerStep? OnFetched(in FetchedPartition answer, in LogState log)
     {
@@ -164,11 +164,11 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// The batches to append. The last one of an answer may be incomplete. Bytes that are no batch are left for the log to refuse.
+    /// The batches to append. The last one of a response may be incomplete. Bytes that are no batch are left for the log to refuse.
     /// <para>
     /// A leader that is replaced while it answers may already have its successor's records in the same place. They have a later epoch and
-    /// must not be appended: this log may lack what comes before them. The old leader does not answer the next fetch. If that answer has a
-    /// later epoch too, a disk changed the epoch, which no checksum covers.
+    /// must not be appended: this log may lack what comes before them. The old leader does not answer the next fetch. If that response has
+    /// a later epoch too, a disk changed the epoch, which no checksum covers.
     /// </para>
     /// </summary>
     private ReadOnlyMemory<byte> WholeBatches(ReadOnlyMemory<byte> records, long logEndOffset)

@@ -141,7 +141,7 @@ public sealed class PartitionReads
         return PartitionRead.Failed(ErrorCode.KafkaStorageError);
     }
 
-    /// <summary>True when this read, which found no records, would give the same answer again. Costs far less than to read.</summary>
+    /// <summary>True when this read, which found no records, would give the same response again. Costs far less than to read.</summary>
     public bool IsUnchangedSince(in PartitionRead read) =>
         _partition.IsLeader
         && Log.LogEndOffset == read.LogEndOffset
@@ -154,7 +154,7 @@ public sealed class PartitionReads
     public IReadOnlyList<ReplicaView> ReplicasWith(long offset) => _partition.ReplicasWith(offset);
 
     /// <summary>
-    /// Tells a consumer to read from another replica: the answer has the offsets of this one, and no records. Errors as of
+    /// Tells a consumer to read from another replica: the response has the offsets of this one, and no records. Errors as of
     /// <see cref="CheckLeader"/>.
     /// </summary>
     public PartitionRead Redirect(LeaderEpoch currentEpoch, NodeId replica)

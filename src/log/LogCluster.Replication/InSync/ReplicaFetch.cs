@@ -37,7 +37,7 @@ public readonly record struct FollowerPosition(
     long HighWatermark
 );
 
-/// <summary>A leader's answer to a follower's fetch of one partition.</summary>
+/// <summary>A leader's response to a follower's fetch of one partition.</summary>
 /// <param name="FetchOffset">The offset that the follower asked for.</param>
 /// <param name="Records">Batches from there on; the last may be incomplete. The partition does not keep them.</param>
 /// <param name="Diverging">Where the follower's log diverges from the leader's (KIP-595); there are no records then.</param>
@@ -51,7 +51,7 @@ public readonly record struct FetchedPartition(
 );
 
 /// <summary>
-/// The result of applying a leader's answer. Errors: FENCED_LEADER_EPOCH when the replica does not follow in that epoch any more,
+/// The result of applying a leader's response. Errors: FENCED_LEADER_EPOCH when the replica does not follow in that epoch any more,
 /// CORRUPT_MESSAGE, OFFSET_OUT_OF_RANGE when the follower has to compare the bounds of both logs, KAFKA_STORAGE_ERROR.
 /// </summary>
 /// <param name="TruncatedFrom">The end of the log before it was truncated; null when it was not.</param>

@@ -33,7 +33,7 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
 
     /// <summary>
     /// Called before each step in which the owner of a partition changes it: its role, its end, and the deletion of its log. The owner may
-    /// hold locks of its own. In the simulator everything else goes on meanwhile; production sets nothing.
+    /// hold locks of its own. In the simulator everything else continues meanwhile; production sets nothing.
     /// </summary>
     public Action<Partition>? InterleaveChange { get; init; }
 

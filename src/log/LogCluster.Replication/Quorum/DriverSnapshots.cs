@@ -107,7 +107,7 @@ public sealed record SnapshotOptions
     /// <summary><c>metadata.max.retention.ms</c>: the age of the last record that a snapshot covers; -1 for no limit.</summary>
     public long RetentionMs { get; init; } = 7L * 24 * 3600 * 1000;
 
-    /// <summary>The size of one FetchSnapshot answer.</summary>
+    /// <summary>The size of one FetchSnapshot response.</summary>
     public int FetchBytesMax { get; init; } = 1 << 20;
 
     /// <summary>True when the oldest snapshot must be deleted, with the log up to the next one. The only snapshot is always kept.</summary>

@@ -44,7 +44,7 @@ internal sealed class ElectionProtocol(QuorumState state)
         }
     }
 
-    /// <summary>A majority is out of reach, or did not answer in time.</summary>
+    /// <summary>A majority is out of reach, or did not respond in time.</summary>
     public void Lose(CampaignRole campaign, long monotonicMs)
     {
         if (!campaign.IsPreVote)

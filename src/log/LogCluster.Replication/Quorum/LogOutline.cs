@@ -94,7 +94,7 @@ public sealed class LogOutline
     {
         Invariant.Check(snapshot.Offset >= Start.Offset && snapshot.Offset <= EndOffset);
         Start = snapshot;
-        // The epoch that goes on across the snapshot's end begins there now.
+        // The epoch that continues across the snapshot's end begins there now.
         var gone = _epochs.FindLastIndex(start => start.StartOffset <= snapshot.Offset);
         if (gone < 0)
             return;

@@ -5,7 +5,7 @@ namespace LogCluster.Replication.Quorum;
 
 /// <summary>
 /// The decisions on which safety rests, each a pure function. Production has this class alone; the simulator replaces single rules by
-/// mistakes, to show that it would notice them.
+/// bugs, to show that it would notice them.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class QuorumFailpoints : DivergenceFailpoints

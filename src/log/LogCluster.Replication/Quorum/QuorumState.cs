@@ -10,7 +10,7 @@ namespace LogCluster.Replication.Quorum;
 /// <code>
 /// from        to          when
 /// Unattached  Campaign    election timeout (voters)
-/// Follower    Campaign    no answer of the leader in time, or it resigned (voters)
+/// Follower    Campaign    no response of the leader in time, or it resigned (voters)
 /// Resigned    Campaign    election timeout (voters)
 /// Campaign    Campaign    pre-vote won: requests votes in the next epoch
 /// Campaign    Leader      votes of a majority
@@ -32,7 +32,7 @@ internal sealed class QuorumState(
 {
     private readonly Queue<RaftOutput> _outputs = new();
 
-    // Starts at random, so that a late answer to a request from before a restart matches none of this process.
+    // Starts at random, so that a late response to a request from before a restart matches none of this process.
     private long _lastRequestId = random.NextInt64(long.MaxValue / 2);
 
     public ReplicaKey Self { get; } = self;
@@ -166,7 +166,7 @@ internal sealed class QuorumState(
     public void BecomeResigned(IReadOnlyList<ReplicaKey> successors, long monotonicMs) =>
         Enter(Election, new ResignedRole(ElectionDeadline(monotonicMs), successors));
 
-    /// <summary>Leads on after a restart; only a planted mistake does that.</summary>
+    /// <summary>Leads on after a restart; only an injected bug does that.</summary>
     public void ResumeLeading(long monotonicMs) => Enter(Election, new LeaderRole(Log.EndOffset, monotonicMs));
 
     private void Enter(ElectionState election, Role role)

@@ -67,8 +67,8 @@ public sealed record RaftFetchRequest(
 ) : RaftRequest(From, To, RequestId, Epoch);
 
 /// <summary>
-/// The leader's answer: batches, or where the logs diverge, or a snapshot to fetch first. The driver adds the batches from
-/// <see cref="ReadFrom"/> on when it sends the answer.
+/// The leader's response: batches, or where the logs diverge, or a snapshot to fetch first. The driver adds the batches from
+/// <see cref="ReadFrom"/> on when it sends the response.
 /// </summary>
 public sealed record RaftFetchResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader)

@@ -7,14 +7,14 @@ public sealed record RaftOptions
     public int ElectionTimeoutMs { get; init; } = 1_000;
 
     /// <summary>
-    /// <c>controller.quorum.fetch.timeout.ms</c>: a follower without an answer from its leader campaigns after this time.
+    /// <c>controller.quorum.fetch.timeout.ms</c>: a follower without a response from its leader campaigns after this time.
     /// </summary>
     public int FetchTimeoutMs { get; init; } = 2_000;
 
     /// <summary><c>controller.quorum.election.backoff.max.ms</c>: the longest wait after a lost election.</summary>
     public int ElectionBackoffMaxMs { get; init; } = 1_000;
 
-    /// <summary><c>controller.quorum.request.timeout.ms</c>: a request without an answer times out after this.</summary>
+    /// <summary><c>controller.quorum.request.timeout.ms</c>: a request without a response times out after this.</summary>
     public int RequestTimeoutMs { get; init; } = 2_000;
 
     /// <summary>

@@ -23,7 +23,7 @@ internal sealed class UnattachedRole(long electionDeadlineMs, FetchLoop fetch) :
     public override long DeadlineMs => Math.Min(ElectionDeadlineMs, Fetch.DeadlineMs);
 }
 
-/// <summary>Follows the leader of the epoch. A voter without an answer until <see cref="FetchDeadlineMs"/> campaigns.</summary>
+/// <summary>Follows the leader of the epoch. A voter without a response until <see cref="FetchDeadlineMs"/> campaigns.</summary>
 internal sealed class FollowerRole(NodeId leader, long fetchDeadlineMs, long nextFetchMs) : Role
 {
     public NodeId Leader { get; } = leader;
@@ -32,10 +32,10 @@ internal sealed class FollowerRole(NodeId leader, long fetchDeadlineMs, long nex
 
     public FetchLoop Fetch { get; } = new(nextFetchMs);
 
-    /// <summary>The leader has answered and is still reachable, so this follower rejects pre-votes (KIP-996).</summary>
+    /// <summary>The leader has responded and is still reachable, so this follower rejects pre-votes (KIP-996).</summary>
     public bool HasLeaderContact { get; set; }
 
-    /// <summary>The leader does not answer, so this observer asks any voter who leads.</summary>
+    /// <summary>The leader does not respond, so this observer asks any voter who leads.</summary>
     public bool IsLookingForLeader { get; set; }
 
     /// <summary>The snapshot being fetched. No records are fetched meanwhile.</summary>

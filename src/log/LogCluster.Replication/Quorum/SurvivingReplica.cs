@@ -8,8 +8,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// One replica of a quorum whose majority is lost for good, while its node is stopped. <see cref="KeepOnly"/> lets the log go on without
-/// the others. Records that only they had are lost.
+/// One replica of a quorum whose majority is lost permanently, while its node is stopped. <see cref="KeepOnly"/> lets the log continue
+/// without the others. Records that only they had are lost.
 /// </summary>
 public sealed class SurvivingReplica
 {

@@ -4,7 +4,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Removes the records of one log that their queue has finished, wherever they lie. Offsets do not change, and appends and reads go on.
+/// Removes the records of one log that their queue has acknowledged, wherever they lie. Offsets do not change, and appends and reads
+/// continue.
 /// <para>
 /// It goes through the segments, oldest first. It measures the finished part of each, and rewrites it if that is large enough. A small
 /// remainder joins the next segment that is rewritten. It remembers its measurements, so a segment in which nothing has been finished
@@ -28,8 +29,8 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
     public long FreedBytes { get; private set; }
 
     /// <summary>
-    /// Deletes the first segments if all their records are finished, for as long as the disk is short of space. That needs no room and no
-    /// read. Throws <see cref="IOException"/>.
+    /// Deletes the first segments if all their records are acknowledged, for as long as the disk is short of space. That needs no room and
+    /// no read. Throws <see cref="IOException"/>.
     /// </summary>
     public void DeleteFirstSegments(IFinishedRecords finished, FinishedLimits limits)
     {
@@ -191,7 +192,7 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
 /// <summary>The records of a log that no leader of their queue will deliver again. Immutable.</summary>
 public interface IFinishedRecords
 {
-    /// <summary>All records below this offset are finished.</summary>
+    /// <summary>All records below this offset are acknowledged.</summary>
     long StartOffset { get; }
 
     /// <summary>Nothing here counts from this offset on: the log may have other records there than the queue has seen.</summary>
@@ -199,11 +200,11 @@ public interface IFinishedRecords
 
     bool Contains(in RecordView record);
 
-    /// <summary>A number that grows whenever a record between these offsets is finished. With 0 none is.</summary>
+    /// <summary>A number that grows whenever a record between these offsets is acknowledged. With 0 none is.</summary>
     long ProgressWithin(long firstOffset, long endOffset);
 }
 
-/// <summary>Says which finished records a <see cref="FinishedCompaction"/> may remove now.</summary>
+/// <summary>Says which acknowledged records a <see cref="FinishedCompaction"/> may remove now.</summary>
 /// <param name="KeptAfterMs">Records with a later timestamp stay, unless the disk is short of space.</param>
 /// <param name="IsShortOfSpace">Asked before each segment.</param>
 /// <param name="RoomBytes">Returns how large the copy of a segment may be.</param>

@@ -5,7 +5,7 @@ namespace LogCluster.Storage.Compaction;
 /// <summary>
 /// Compacts one log (<c>cleanup.policy=compact</c>): of each key only the latest record stays. First it notes the latest offset of each key
 /// in the part that was not compacted yet, and then it rewrites all sealed segments up to the end of that part. Offsets do not change.
-/// Appends and reads go on meanwhile.
+/// Appends and reads continue meanwhile.
 /// </summary>
 /// <param name="seeds">Secret numbers that decide which keys share an entry by chance.</param>
 /// <param name="keysBytesMax">The memory for the keys of one run (<c>log.cleaner.dedupe.buffer.size</c>).</param>

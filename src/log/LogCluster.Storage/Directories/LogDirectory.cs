@@ -8,7 +8,7 @@ namespace LogCluster.Storage.Directories;
 /// One entry of <c>log.dirs</c>: its lock against a second process, its identity, the logs of its partitions and their checkpoints. Opening
 /// it opens every log, and recovers them after a crash. <see cref="Close"/> leaves the marker of a clean stop, unless a log has failed.
 /// A fault of the device takes the directory offline
-/// for good (KIP-112): nothing in it changes any more.
+/// permanently (KIP-112): nothing in it changes any more.
 /// <para>Thread-safe. Changing the set of logs and finding a log both take a lock, so keep the log that you found.</para>
 /// </summary>
 public sealed class LogDirectory : IDisposable
@@ -157,7 +157,7 @@ public sealed class LogDirectory : IDisposable
     public (long TotalBytes, long UsableBytes) Capacity => (_disk.GetTotalBytes(Path), _disk.GetFreeBytes(Path));
 
     /// <summary>
-    /// False when the disk is nearly full, or does not answer. A fault of the device fails the directory: that is how a volume that was
+    /// False when the disk is nearly full, or does not respond. A fault of the device fails the directory: that is how a volume that was
     /// mounted over it is noticed while appends only use open files.
     /// </summary>
     public bool HasFreeSpace
@@ -179,13 +179,13 @@ public sealed class LogDirectory : IDisposable
 
     /// <summary>
     /// Less than a quarter of the disk is free, and less than 4 GiB. Data that is only kept as a courtesy should go then. False if the disk
-    /// does not answer.
+    /// does not respond.
     /// </summary>
     public bool IsShortOfSpace => HasLessFree(totalBytes => Math.Min(totalBytes / 4, AmpleBytes));
 
     /// <summary>
     /// Beside these bytes, less than an eighth of the disk is free, and less than 512 MiB. That headroom is for records that must be
-    /// written before others can go. False if the disk does not answer.
+    /// written before others can go. False if the disk does not respond.
     /// </summary>
     public bool LacksHeadroom(long neededBytes = 0) => HasLessFree(totalBytes => neededBytes + HeadroomOf(totalBytes));
 

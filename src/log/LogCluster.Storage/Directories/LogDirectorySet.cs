@@ -151,7 +151,7 @@ public sealed class LogDirectorySet : IDisposable
         }
         catch (IOException) when (move.Target.IsOffline)
         {
-            // The directory has reported its failure, and the others go on.
+            // The directory has reported its failure, and the others continue.
         }
     }
 
@@ -237,7 +237,7 @@ public sealed class LogDirectorySet : IDisposable
         }
     }
 
-    /// <summary>The moves that are under way, by target and partition.</summary>
+    /// <summary>The moves that are in progress, by target and partition.</summary>
     public IReadOnlyList<LogMove> Moves =>
         [
             .. All.SelectMany(target =>
@@ -274,7 +274,7 @@ public sealed class LogDirectorySet : IDisposable
         }
     }
 
-    /// <summary>Ends a move under way; the log stays where it is. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Ends a move in progress; the log stays where it is. Throws <see cref="IOException"/>.</summary>
     public void EndMove(PartitionLog log, long wallClockMs) => BeginMove(log, Of(log), Uuid.Zero, wallClockMs);
 
     /// <summary>

@@ -248,7 +248,7 @@ internal static class DiskFaults
 
     /// <summary>
     /// Says in an exception filter whether a fault of a file must become an <see cref="IOException"/>. False for one that is that already,
-    /// and for exceptions that show a defect of this program.
+    /// and for exceptions that show a defect of this binary.
     /// </summary>
     public static bool IsFileFault(Exception fault) =>
         fault

@@ -1,7 +1,7 @@
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// A disk whose last bytes are not for records of clients (<c>logcluster.disk.reserved.bytes</c>), so that the node goes on and can make
+/// A disk whose last bytes are not for records of clients (<c>logcluster.disk.reserved.bytes</c>), so that the node continues and can make
 /// room. A write that would take them fails with ENOSPC before it writes anything. Control batches may use half of the reserve,
 /// because an exchange has to move its pending messages before retention can delete the others. Internal topics, journals and compaction
 /// may use three quarters. The rest is for the metadata log, indexes and checkpoints. Thread-safe.
@@ -56,7 +56,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     }
 
     /// <summary>
-    /// The free space of one log directory. To ask the system costs more than a small write. So each answer gives a credit, which later
+    /// The free space of one log directory. To ask the system costs more than a small write. So each response gives a credit, which later
     /// writes use up. It is small and expires soon, because others write to the same disk.
     /// </summary>
     private sealed class FreeSpace(ReservedDisk owner, string directory, TimeProvider time)

@@ -15,7 +15,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
     /// <summary>A flush of a whole file system may have gigabytes to write, so it gets this many times the time of other calls.</summary>
     private const int WholeFlushFactor = 4;
 
-    // Apart, because writes to the page cache go on while flushes hang.
+    // Apart, because writes to the page cache continue while flushes hang.
     private readonly DiskCalls _changes = new();
     private readonly DiskCalls _flushes = new();
     private readonly DiskCalls _wholeFlushes = new();

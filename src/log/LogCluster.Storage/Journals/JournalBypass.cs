@@ -18,7 +18,7 @@ public sealed class JournalBypass
     /// <summary>What a flush costs apart from its bytes. So it follows short flushes quickly, and long ones slowly.</summary>
     private double _flushMs = 2;
 
-    /// <summary>To write so many bytes a second time costs about as much as one more flush.</summary>
+    /// <summary>To write so many bytes per second time costs about as much as one more flush.</summary>
     internal static int BytesMin => Knob.Of(64 << 10, name: "BypassBytesMin");
 
     private static int BypassingLogsMax => Knob.Of(32);

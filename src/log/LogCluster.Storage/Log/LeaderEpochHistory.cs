@@ -3,7 +3,7 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and look-ups can be read
+/// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and lookups can be read
 /// from any thread, as each change replaces the immutable list. A change is written at once, except that of an epoch without records: that
 /// waits for the next append, so elections and starts write no file for idle partitions. The next flush of the log makes the file durable,
 /// before the recovery point passes it.

@@ -263,7 +263,7 @@ public sealed class PartitionLog : IDisposable
     /// larger (KIP-74). With <paramref name="committedOnly"/> the result lists the aborted transactions in that range; the caller limits
     /// <paramref name="upToOffset"/> to <see cref="LogView.LastStableOffset"/>. Errors: OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE for damaged
     /// data, and KAFKA_STORAGE_ERROR when the log is closed meanwhile. Below the local start offset the result may be
-    /// <see cref="ReadResult.IsPending"/>, and KAFKA_STORAGE_ERROR says that the bucket does not answer.
+    /// <see cref="ReadResult.IsPending"/>, and KAFKA_STORAGE_ERROR says that the bucket does not respond.
     /// </summary>
     public ReadResult Read(
         long offset,
@@ -369,7 +369,7 @@ public sealed class PartitionLog : IDisposable
     {
         lock (_local.Sync)
         {
-            // A flush that is under way uses the files.
+            // A flush that is in progress uses the files.
             if (!IsUsable || !Flusher.Flushing.TryEnter())
                 return null;
             try

@@ -17,7 +17,9 @@ public interface IObjectStore : IDisposable
     /// </summary>
     Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation);
 
-    /// <summary>The names directly below a prefix that is empty or ends with a slash, in any order. A folder ends with a slash.</summary>
+    /// <summary>
+    /// The names directly below a prefix that is empty or ends with a slash, in any order. A directory ends with a slash.
+    /// </summary>
     Task<List<string>> ListAsync(string prefix, CancellationToken cancellation);
 
     /// <summary>Deletes an object. It is no error if there is none.</summary>

@@ -148,7 +148,7 @@ internal sealed class ProducerStateTable
     }
 }
 
-/// <summary>What to do with a batch: append it, refuse it, or answer with the offsets of the original.</summary>
+/// <summary>What to do with a batch: append it, refuse it, or respond with the offsets of the original.</summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ProducerCheck(ErrorCode Error, ProducerBatch? DuplicateOf)
 {

@@ -42,7 +42,7 @@ public sealed class GaplessRange
         _bounds = new(Contains(baseOffset) ? _bounds.From : baseOffset, nextBaseOffset);
 
     /// <summary>
-    /// Adds offsets whose segments were read and found without a gap, whichever program wrote them. Of two separate ranges the later stays.
+    /// Adds offsets whose segments were read and found without a gap, whichever binary wrote them. Of two separate ranges the later stays.
     /// </summary>
     internal void Adopt(long from, long to)
     {

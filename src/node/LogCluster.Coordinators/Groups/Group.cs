@@ -30,7 +30,7 @@ internal abstract class Group(string id)
     public RebalanceStart? RebalanceStart { get; set; }
 
     /// <summary>
-    /// Partitions that an operator has reset under a hold, until a consumer asks for their offsets; null before the first. Not in the log.
+    /// Partitions that an operator has reset under a pause, until a consumer asks for their offsets; null before the first. Not in the log.
     /// </summary>
     public HashSet<TopicPartition>? UnfetchedResets { get; set; }
 
@@ -40,7 +40,7 @@ internal abstract class Group(string id)
     /// <summary>An operator wants the members to have no partitions.</summary>
     public bool IsHeldIn(MetadataImage image) => image.IsHeld(Id);
 
-    /// <summary>The hold has taken effect, so the offsets may change as if there were no members.</summary>
+    /// <summary>The pause has taken effect, so the offsets may change as if there were no members.</summary>
     public bool IsHoldEffective(GroupDecisionBuilder decision) => IsHeldIn(decision.Image) && (IsEmpty || HasRevokedAll(decision));
 
     protected abstract bool HasRevokedAll(GroupDecisionBuilder decision);

@@ -234,7 +234,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
 
     /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
     /// <param name="requireStable">
-    /// The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot promise that.
+    /// The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot guarantee that.
     /// </param>
     public Task<OffsetFetchResponse.OffsetFetchResponseGroup> FetchOffsetsAsync(
         string groupId,

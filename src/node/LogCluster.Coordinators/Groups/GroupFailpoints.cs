@@ -5,7 +5,7 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// The rules behind the promises of a coordinator, each a pure function. Production uses this class alone. The simulator replaces single
+/// The rules behind the guarantees of a coordinator, each a pure function. Production uses this class alone. The simulator replaces single
 /// rules with wrong ones, to prove that its checks notice.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.

@@ -26,7 +26,7 @@ public interface ICoordinator
     /// </summary>
     Task<int?> CountLoadedAsync(int partition);
 
-    /// <summary>Resigns all partitions for good. Completes when their loops have ended.</summary>
+    /// <summary>Resigns all partitions permanently. Completes when their loops have ended.</summary>
     Task StopAsync();
 }
 

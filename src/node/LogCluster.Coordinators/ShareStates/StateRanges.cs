@@ -8,7 +8,7 @@ namespace LogCluster.Coordinators.ShareStates;
 /// The delivery states of offsets, as sorted ranges. Where two meet, the higher delivery count wins, and then the later state (KIP-932). So
 /// changes may arrive twice and in any order. Not thread-safe.
 /// <para>
-/// A worker may hold hundreds of thousands of records with finished ones in between. So the ranges are a gap buffer: a change costs the
+/// A worker may hold hundreds of thousands of records with acknowledged ones in between. So the ranges are a gap buffer: a change costs the
 /// distance from the one before, and changes in ascending order take one pass together.
 /// </para>
 /// </summary>

@@ -3,11 +3,11 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// Rules of InitProducerId for a known transactional id. A producer that names its id and epoch wants to go on after an error (KIP-360).
+/// Rules of InitProducerId for a known transactional id. A producer that names its id and epoch wants to continue after an error (KIP-360).
 /// </summary>
 internal static class ProducerInits
 {
-    /// <summary>Checks the id and the epoch that a producer names: only the newest producer may go on.</summary>
+    /// <summary>Checks the id and the epoch that a producer names: only the newest producer may continue.</summary>
     public static ErrorCode Check(TransactionEntry entry, ProducerInit init) =>
         init.Known is not { } known || Names(entry.Transaction, known) || IsRetry(entry, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
 

@@ -152,7 +152,7 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
-    /// Commits or aborts a transaction. The response says that the outcome is decided for good. The markers follow; the next transaction
+    /// Commits or aborts a transaction. The response says that the outcome is decided permanently. The markers follow; the next transaction
     /// waits for them.
     /// </summary>
     /// <param name="hasOwnEpoch">The response has the epoch of the next transaction (KIP-890).</param>

@@ -1,7 +1,7 @@
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// The rules behind the promises of the transaction coordinator, each a pure function. Production uses this class alone. The simulator
+/// The rules behind the guarantees of the transaction coordinator, each a pure function. Production uses this class alone. The simulator
 /// replaces single rules with wrong ones, to prove that its checks notice.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
@@ -25,7 +25,7 @@ internal class TransactionFailpoints
     /// <summary>A transaction is complete when no partition waits for its marker.</summary>
     public virtual bool IsComplete(int unmarkedCount) => unmarkedCount == 0;
 
-    /// <summary>A repeated EndTxn gets the answer to the first one only if it asks for the same outcome.</summary>
+    /// <summary>A repeated EndTxn gets the response to the first one only if it asks for the same outcome.</summary>
     public virtual bool IsSameOutcome(bool isCommit, bool wasCommit) => isCommit == wasCommit;
 
     /// <summary>The epoch of the markers, and of the next transaction: above that of every record of this one.</summary>

@@ -98,7 +98,7 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ProducerGrant.Rejected(error));
         if (!Failpoints.MayBegin(current))
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
-        // The client asks again after the abort.
+        // The client retries after the abort.
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
         var isExhausted = Failpoints.IsExhausted(current.ProducerEpoch);
@@ -294,7 +294,7 @@ internal sealed class TransactionStateMachine(
     }
 
     /// <summary>
-    /// Aborts an open transaction with an epoch that its producer does not have. The producer may ask for that epoch and go on, until
+    /// Aborts an open transaction with an epoch that its producer does not have. The producer may ask for that epoch and continue, until
     /// another one gets the next.
     /// </summary>
     private Transaction Fence(TransactionEntry entry)
@@ -332,7 +332,7 @@ internal sealed class TransactionStateMachine(
     }
 
     /// <summary>
-    /// A producer may go on with version 2 after the cluster was downgraded. Only the tags hold its version and its next producer id.
+    /// A producer may continue with version 2 after the cluster was downgraded. Only the tags hold its version and its next producer id.
     /// </summary>
     private StateRecord RecordOf(Transaction transaction) =>
         TransactionRecords.Of(

@@ -111,7 +111,7 @@ internal sealed class TransactionEntry(Transaction first)
         return waiting;
     }
 
-    /// <summary>Lets the waiting requests go on.</summary>
+    /// <summary>Lets the waiting requests continue.</summary>
     public IReadOnlyList<DeferredReply> ResolveWaiting() => Resolve(true, left: 0);
 
     /// <summary>Ends the wait of the oldest requests.</summary>

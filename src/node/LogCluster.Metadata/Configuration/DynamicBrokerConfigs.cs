@@ -17,7 +17,7 @@ public static class DynamicBrokerConfigs
 
     /// <summary>
     /// Checks a change of the dynamic configuration. Null when one broker may have these dynamic values, or all brokers when
-    /// <paramref name="forAll"/>. Unknown keys are accepted, because plug-ins may have keys of their own.
+    /// <paramref name="forAll"/>. Unknown keys are accepted, because plugins may have keys of their own.
     /// </summary>
     public static string? Validate(IReadOnlyDictionary<string, string> values, bool forAll)
     {

@@ -68,7 +68,7 @@ public static class ForeignKeys
         "sasl.mechanism",
     ];
 
-    /// <summary>The beginnings of keys of older versions, of vendors, and of plug-ins.</summary>
+    /// <summary>The beginnings of keys of older versions, of vendors, and of plugins.</summary>
     private static readonly string[] Prefixes =
     [
         "zookeeper.",

@@ -34,7 +34,7 @@ public sealed partial record NodeConfig
         ImmutableSortedDictionary.Create<string, ConfigValue>(StringComparer.Ordinal);
 
     /// <summary>
-    /// The name by which other machines find this one. Only listeners without a host need it, and the look-up may be slow.
+    /// The name by which other machines find this one. Only listeners without a host need it, and the lookup may be slow.
     /// </summary>
     public Lazy<string> HostName { get; init; } = new("localhost");
 
@@ -48,7 +48,7 @@ public sealed partial record NodeConfig
     public IReadOnlyDictionary<string, ConfigValue> OfListeners { get; private init; } =
         ImmutableSortedDictionary<string, ConfigValue>.Empty;
 
-    /// <summary>The values for Kafka's plug-ins of tiered storage, by their full keys. No description of a node shows them.</summary>
+    /// <summary>The values for Kafka's plugins of tiered storage, by their full keys. No description of a node shows them.</summary>
     public IReadOnlyDictionary<string, string> OfPlugIns { get; private init; } = TopicConfigs.NoOverrides;
 
     /// <summary>The values that the node was started with, in the order of their names.</summary>

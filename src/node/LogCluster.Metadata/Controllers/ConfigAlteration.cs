@@ -96,7 +96,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
                 $"The value of {Excerpt.Of(tooLong)} would be longer than {WireLimits.StringBytesMax} bytes."
             );
         var old = image.ConfigsOf(resource);
-        // The caller takes the dead letters over, or it could read with the rights of their owner.
+        // The caller takes the dead letters over, or it could read with the permissions of their owner.
         if (
             resource.Type == ConfigResource.GroupType
             && StandingWork.StartsCopyingExpired(new(node, old), new(node, values.ToImmutableSortedDictionary(StringComparer.Ordinal)))

@@ -51,7 +51,7 @@ internal sealed class ExchangeGraph(MetadataImage image)
             return Invalid($"That would be a cycle: records for {circular} would come back to {topic}.");
         if (image.FindTopic(topic) is null && ExchangeSource.Parse(values.GetValueOrDefault(ExchangeSource.Key)) is { } source)
         {
-            // The search goes on from where the targets have led.
+            // The search continues from where the targets have led.
             if (Reaches(topic, source.Topic, seen))
                 return Invalid($"That would be a cycle: records from the source {source.Topic} would come back to it.");
             Connect(source.Topic, [topic]);

@@ -7,7 +7,7 @@ namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
 /// Makes the sender of a request the owner of the <see cref="StandingWork"/> that it adds. The other entries of a list keep their owners,
-/// so an operator who adds a binding does not lend its rights to those of a tenant.
+/// so an operator who adds a binding does not lend its permissions to those of a tenant.
 /// </summary>
 /// <param name="owner">Null claims nothing.</param>
 internal sealed class OwnerClaims(Caller? owner)

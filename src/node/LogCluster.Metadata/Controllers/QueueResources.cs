@@ -22,7 +22,7 @@ public static class QueueResources
     private const string RetentionKey = "retention.ms";
     private const string RetentionBytesKey = "retention.bytes";
 
-    /// <summary>The settings that keep the promises of a queue, whatever the defaults of the cluster are.</summary>
+    /// <summary>The settings that keep the guarantees of a queue, whatever the defaults of the cluster are.</summary>
     public static IReadOnlyList<(string Key, string Value)> RequiredSettings { get; } =
     [
         ("cleanup.policy", "delete"),
@@ -53,7 +53,7 @@ public static class QueueResources
     /// <summary>
     /// INVALID_CONFIG if a client changes the id of a queue, or a setting that the queue needs. A setting that is wrong already may stay.
     /// </summary>
-    /// <param name="namesRemovals">The request names each key that it removes. Only such a request can take a held queue apart.</param>
+    /// <param name="namesRemovals">The request names each key that it removes. Only such a request can take a paused queue apart.</param>
     internal static Fault? FaultOfChange(
         MetadataImage image,
         ConfigResource resource,

@@ -10,7 +10,7 @@ internal static class ReplicaAssignment
 {
     /// <summary>
     /// Checks the replicas that a client names for a partition. Null when the assignment is valid. <paramref name="replicaCount"/> is the
-    /// number of replicas that the other partitions have.
+    /// replication factor that the other partitions have.
     /// </summary>
     public static Fault? FaultOf(MetadataImage image, IReadOnlyList<int> replicas, int? replicaCount = null)
     {

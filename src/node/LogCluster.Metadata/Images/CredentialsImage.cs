@@ -6,7 +6,7 @@ using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>The SCRAM credentials (KIP-554) and delegation tokens (KIP-48) with which clients log in. Immutable.</summary>
+/// <summary>The SCRAM credentials (KIP-554) and delegation tokens (KIP-48) with which clients authenticate. Immutable.</summary>
 public sealed record CredentialsImage
 {
     public static CredentialsImage Empty { get; } = new();

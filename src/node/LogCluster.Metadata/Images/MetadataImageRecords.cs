@@ -13,7 +13,7 @@ public static class MetadataImageRecords
     /// <summary>The setting that marks a cluster as a copy of another one with the same bucket.</summary>
     public const string CopyIdKey = "logcluster.remote.log.storage.copy.id";
 
-    /// <summary>The setting that names the folder of a cluster's backup.</summary>
+    /// <summary>The setting that names the directory of a cluster's backup.</summary>
     public const string BackupIdKey = "logcluster.backup.id";
 
     /// <summary>More producer ids than a cluster can have given out after the last record that is known of it.</summary>
@@ -65,7 +65,7 @@ public static class MetadataImageRecords
     }
 
     /// <summary>
-    /// The changes that an image needs if later records are lost for good. Brokers may still have the epochs and producer ids of those,
+    /// The changes that an image needs if later records are lost permanently. Brokers may still have the epochs and producer ids of those,
     /// which must not come again. The ISR may be outdated, so each partition with so many replicas is in doubt
     /// (<see cref="PartitionImage.IsInDoubt"/>).
     /// </summary>

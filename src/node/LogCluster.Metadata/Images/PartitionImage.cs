@@ -36,7 +36,7 @@ public sealed record PartitionImage
     /// <summary>True while a reassignment is in progress (KIP-455).</summary>
     public bool IsMoving => !AddingReplicas.IsEmpty || !RemovingReplicas.IsEmpty;
 
-    /// <summary>The number of replicas; during a reassignment, that of its target.</summary>
+    /// <summary>The replication factor; during a reassignment, that of its target.</summary>
     public int ReplicationFactor => Replicas.Length - RemovingReplicas.Length;
 
     /// <summary>

@@ -6,7 +6,7 @@ namespace LogCluster.Metadata.Images;
 
 /// <summary>
 /// The rules for settings that make the cluster use other topics: the targets and the source of an exchange, and the dead-letter topic of
-/// a group. The caller that names such a topic owns that work, and needs the rights for it as long as it runs (decision 0022).
+/// a group. The caller that names such a topic owns that work, and needs the permissions for it as long as it runs (decision 0022).
 /// </summary>
 public static class StandingWork
 {
@@ -21,7 +21,7 @@ public static class StandingWork
             _ => ExchangeSettings.TargetsOf(key, value),
         };
 
-    /// <summary>The rights that the owner of a topic in this setting needs.</summary>
+    /// <summary>The permissions that the owner of a topic in this setting needs.</summary>
     /// <param name="source">The source of the exchange; null without one.</param>
     public static IEnumerable<TopicPermission> PermissionsFor(ConfigResource resource, string key, string topic, ExchangeSource? source) =>
         key switch
@@ -41,7 +41,7 @@ public static class StandingWork
     }
 
     /// <summary>
-    /// Whether a change makes a group copy expired records. No member has fetched those, so only the rights of the owner protect them.
+    /// Whether a change makes a group copy expired records. No member has fetched those, so only the permissions of the owner protect them.
     /// </summary>
     internal static bool StartsCopyingExpired(GroupConfig before, GroupConfig after)
     {

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Authentication;
 
-/// <summary>The log lines about logins and certificates.</summary>
+/// <summary>The log lines about authentication and certificates.</summary>
 internal static partial class AuthenticationEvents
 {
     [LoggerMessage(

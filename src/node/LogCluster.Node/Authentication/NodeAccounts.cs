@@ -8,7 +8,7 @@ namespace LogCluster.Node.Authentication;
 /// <param name="tokenSecret"><c>delegation.token.secret.key</c>; null if tokens are off.</param>
 /// <param name="own">
 /// On a listener of controllers, the login of this node itself. It overrides the metadata, which controllers have only after they
-/// have logged in to each other.
+/// have authenticated to each other.
 /// </param>
 internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? tokenSecret, SaslLogin? own) : IScramAccounts
 {

@@ -26,7 +26,7 @@ public sealed class NodeAuthentication
 
     private const string ClientAuthKey = "ssl.client.auth";
 
-    /// <summary>The memory for the large frames of all connections to one listener that have not logged in.</summary>
+    /// <summary>The memory for the large frames of all connections to one listener that have not authenticated.</summary>
     private const long LoginBytesMax = 8 << 20;
 
     private readonly SecuritySettings _settings;
@@ -70,7 +70,7 @@ public sealed class NodeAuthentication
     /// <summary>True if a listener has SASL.</summary>
     public bool HasUsers => _listeners.Values.Any(listener => listener?.Sasl is not null);
 
-    /// <summary>True if the users of the metadata can log in on some listener.</summary>
+    /// <summary>True if the users of the metadata can authenticate on some listener.</summary>
     public bool HasScram => _listeners.Values.Any(listener => listener?.Sasl?.HasScram == true);
 
     /// <summary>For each listener with a certificate, when that or a link of its chain expires.</summary>
@@ -185,7 +185,8 @@ public sealed class NodeAuthentication
         }
         catch (BrokerConfigurationException e) when (!node.IsBroker || node.Quorum.IsAlone)
         {
-            // A lone node calls no broker, and a controller only after a recovery of the quorum. Kafka's files have no login for that.
+            // A lone node calls no broker, and a controller only after a recovery of the quorum. Kafka's files have no authentication for
+            // that.
             if (!node.IsBroker)
                 _logger.LogOwnLoginFailed(node.InterBrokerListener, e.Message);
         }
@@ -201,7 +202,9 @@ public sealed class NodeAuthentication
 
     private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 
-    /// <summary>Returns the HTTP listener if strangers can read all its pages. Without an authorizer the pages ask for no login.</summary>
+    /// <summary>
+    /// Returns the HTTP listener if strangers can read all its pages. Without an authorizer the pages ask for no authentication.
+    /// </summary>
     private string[] UnguardedHttp()
     {
         if (_settings.Text(HttpListenerAddress.Key) is not { } text || _settings.AuthorizerClassName is not null)
@@ -273,7 +276,7 @@ public sealed class NodeAuthentication
     private bool IsBetweenNodes(string listener) =>
         _node is { } node && (listener == node.InterBrokerListener || node.Quorum.ListenerNames.Contains(listener, StringComparer.Ordinal));
 
-    /// <summary>A listener for clients may have another certificate than the one with which the nodes log in.</summary>
+    /// <summary>A listener for clients may have another certificate than the one with which the nodes authenticate.</summary>
     private TlsContext NodeContextFor(string listener) =>
         !IsBetweenNodes(listener) && _node is { } node && _contexts.TryGetValue(node.InterBrokerListener, out var ofNodes)
             ? ofNodes

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Authentication;
 
 /// <summary>
-/// Logs refused handshakes and logins. A guess at an existing user counts for that user, and all else for its address. So no noise can hide
-/// which users are under attack. Thread-safe.
+/// Logs refused handshakes and authentication. A guess at an existing user counts for that user, and all else for its address. So no noise
+/// can hide which users are under attack. Thread-safe.
 /// </summary>
 internal sealed partial class RefusalLog(ILogger logger, TimeProvider time)
 {

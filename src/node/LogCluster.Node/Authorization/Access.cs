@@ -123,7 +123,7 @@ public readonly struct Access
         return bits;
     }
 
-    /// <summary>Checks the rights for the <see cref="StandingWork"/> in the settings of a new topic.</summary>
+    /// <summary>Checks the permissions for the <see cref="StandingWork"/> in the settings of a new topic.</summary>
     public Fault? CheckWorkOfNew(string topic, List<(string Key, string? Value)> settings) =>
         CheckWork(
             ConfigResource.Topic(topic),
@@ -141,7 +141,7 @@ public readonly struct Access
             ?? (resource.Type == ConfigResource.TopicType && image?.FindTopic(resource.Name) is null ? Fault.UnknownTopic : null);
     }
 
-    /// <summary>Says which of these rights the caller lacks, as a clause; null if it has all.</summary>
+    /// <summary>Says which of these permissions the caller lacks, as a clause; null if it has all.</summary>
     public string? FindDenial(IEnumerable<TopicPermission> permissions, bool isAudited)
     {
         foreach (var (operation, name) in permissions)

@@ -4,7 +4,7 @@ using LogCluster.Networking;
 namespace LogCluster.Node.Authorization;
 
 /// <summary>
-/// The sender of one request, in any protocol. A protocol only says who asks; the node's services look up its rights and its quotas.
+/// The sender of one request, in any protocol. A protocol only says who asks; the node's services look up its permissions and its quotas.
 /// </summary>
 /// <param name="Caller">For a forwarded request this is the client, while the connection is that of its broker.</param>
 /// <param name="ClientId">The name that the client gave itself. A quota may apply to it.</param>

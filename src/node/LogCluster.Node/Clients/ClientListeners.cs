@@ -90,7 +90,7 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
 
         private RequestUsage? BeginRequest(PooledBuffer frame, Connection connection)
         {
-            // Before their logins all clients have the same name, and would pay for each other.
+            // Before authentication all clients have the same name, and would pay for each other.
             if (quotas.IsEmpty || (protocol.PrecedesLogin(frame) && connection.Caller.Principal == Principal.Anonymous))
                 return null;
 

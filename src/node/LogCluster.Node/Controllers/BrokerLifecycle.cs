@@ -59,7 +59,7 @@ public sealed partial class BrokerLifecycle(
     /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one
     /// plain sentence when the controller rejects it, or when none responds within <paramref name="timeout"/>.
     /// </summary>
-    /// <param name="stop">Does not end an attempt that is under way: the marker of a clean stop needs the epoch that it brings.</param>
+    /// <param name="stop">Does not end an attempt that is in progress: the marker of a clean stop needs the epoch that it brings.</param>
     public async Task RegisterAsync(TimeSpan timeout, CancellationToken stop)
     {
         var started = time.GetTimestamp();
@@ -77,7 +77,7 @@ public sealed partial class BrokerLifecycle(
         }
 
         await metadata.Registered.WaitAsync(stop);
-        // A broker that is stopping must not go on to be unfenced, also when it had nothing to wait for.
+        // A broker that is stopping must not continue to be unfenced, also when it had nothing to wait for.
         stop.ThrowIfCancellationRequested();
     }
 

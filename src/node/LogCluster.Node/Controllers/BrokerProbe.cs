@@ -88,7 +88,7 @@ internal sealed class BrokerProbe(QuorumPeers peers, RaftTransport transport, No
         using var deadline = new CancellationTokenSource(timeout, runtime.Time);
         try
         {
-            // No handshake and no login: the probe sends nothing, and a refused login must not fence a broker that runs.
+            // No handshake and no authentication: the probe sends nothing, and a refused authentication must not fence a broker that runs.
             (await runtime.Network.ForControllers().ConnectAsync(address, deadline.Token)).Dispose();
             return null;
         }

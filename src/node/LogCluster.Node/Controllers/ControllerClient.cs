@@ -15,7 +15,7 @@ namespace LogCluster.Node.Controllers;
 /// response it retries, so a request may run twice, as in Kafka. Thread-safe.
 /// </summary>
 /// <param name="local">Null on a node without a controller.</param>
-/// <param name="channel">Null where only the controller of this node may answer.</param>
+/// <param name="channel">Null where only the controller of this node may respond.</param>
 /// <param name="applied">
 /// How far this broker has applied the metadata. Responses of the local controller wait for it; null when they need not.
 /// </param>
@@ -402,7 +402,7 @@ public sealed class ControllerClient(
     }
 }
 
-/// <summary>The errors that a client gets when no controller can answer.</summary>
+/// <summary>The errors that a client gets when no controller can respond.</summary>
 public static class ControllerFaults
 {
     public static bool IsControllerFault(this Exception fault) =>

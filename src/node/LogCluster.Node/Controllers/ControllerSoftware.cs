@@ -6,7 +6,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Node.Controllers;
 
-/// <summary>Asks controllers which program they run, for a client: they need have no address that it can reach. Thread-safe.</summary>
+/// <summary>Asks controllers which binary they run, for a client: they need have no address that it can reach. Thread-safe.</summary>
 public sealed class ControllerSoftware(MetadataQuorum quorum, NodeRuntime runtime)
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);

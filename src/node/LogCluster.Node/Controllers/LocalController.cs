@@ -8,7 +8,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Node.Controllers;
 
-/// <summary>The controller on this node. It answers only while it is the active one. Thread-safe.</summary>
+/// <summary>The controller on this node. It responds only while it is the active one. Thread-safe.</summary>
 public sealed class LocalController(
     StateMachineHost<ClusterController> host,
     RaftDriver raft,

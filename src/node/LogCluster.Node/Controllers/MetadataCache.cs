@@ -46,8 +46,8 @@ public sealed class MetadataCache(
     public ImmutableSortedDictionary<string, short> Features => _features;
 
     /// <summary>
-    /// The newest users and tokens, also before the first image is published: brokers log in to the controller of this node before its own
-    /// broker is registered.
+    /// The newest users and tokens, also before the first image is published: brokers authenticate to the controller of this node before
+    /// its own broker is registered.
     /// </summary>
     public CredentialsImage Credentials => _credentials;
 

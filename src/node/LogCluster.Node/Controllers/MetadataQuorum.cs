@@ -272,7 +272,7 @@ public sealed partial class MetadataQuorum : IDisposable
             StartAmongOthers(guard, fail);
     }
 
-    /// <summary>Keeps the addresses of all voters at hand. A fail-over has no time for a slow name server.</summary>
+    /// <summary>Keeps the addresses of all voters at hand. A failover has no time for a slow name server.</summary>
     private async Task LookUpVotersAsync()
     {
         long changes;

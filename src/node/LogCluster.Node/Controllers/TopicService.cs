@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Creates and deletes topics for the clients of any protocol. It checks their rights, asks the controller in their name, and audits the
-/// change. Each topic gets a result, also while no controller responds. Thread-safe.
+/// Creates and deletes topics for the clients of any protocol. It checks their permissions, asks the controller in their name, and audits
+/// the change. Each topic gets a result, also while no controller responds. Thread-safe.
 /// </summary>
 public sealed class TopicService(
     TopicCreator creator,
@@ -72,7 +72,7 @@ public sealed class TopicService(
     }
 
     /// <summary>
-    /// Creates a topic that standing work needs, with the rights of its owner if it has one. The metadata shows the result.
+    /// Creates a topic that standing work needs, with the permissions of its owner if it has one. The metadata shows the result.
     /// </summary>
     public Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic, Sender? owner) =>
         owner is null ? creator.TryCreateAsync(topic) : CreateAsync(owner.Value, new() { Topics = [topic] });

@@ -142,7 +142,7 @@ internal sealed partial class VoterMembership(
 
     /// <summary>
     /// Removes the voter that has this node's id and another directory, once it has been silent for a fetch timeout: it was this node,
-    /// before its disk was replaced. If it goes on fetching instead, it is another machine.
+    /// before its disk was replaced. If it continues fetching instead, it is another machine.
     /// </summary>
     private async Task ReplaceIfGoneAsync(ReplicaKey other)
     {

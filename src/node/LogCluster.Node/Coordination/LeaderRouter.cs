@@ -136,7 +136,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         return clients;
     }
 
-    /// <summary>Ends all retries, and fails the requests that are under way.</summary>
+    /// <summary>Ends all retries, and fails the requests that are in progress.</summary>
     public void Dispose()
     {
         _stop.Cancel();

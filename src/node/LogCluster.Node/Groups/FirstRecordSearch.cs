@@ -17,7 +17,7 @@ public sealed class FirstRecordSearch
 
     private int _sharedBatches;
 
-    /// <summary>The last search. Many groups stand before the same aborted batches, so ascending offsets go on from its end.</summary>
+    /// <summary>The last search. Many groups stand before the same aborted batches, so ascending offsets continue from its end.</summary>
     private (Partition? Partition, long FromOffset, long ToOffset) _passed;
 
     public FirstRecord Find(Partition partition, long offset)

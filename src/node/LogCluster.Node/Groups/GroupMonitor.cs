@@ -12,7 +12,7 @@ namespace LogCluster.Node.Groups;
 /// </summary>
 public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int verdictsMax, TimeProvider time)
 {
-    /// <summary>A request gets no further verdicts beyond so many partitions, which take about 5 MB. Its client asks again.</summary>
+    /// <summary>A request gets no further statuses beyond so many partitions, which take about 5 MB. Its client retries.</summary>
     private const int JudgedPartitionsMax = 5_000;
 
     private static int GroupsPerStep => Knob.Of(500);
@@ -27,7 +27,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     /// <summary>Null until the broker runs.</summary>
     private volatile GroupSampler? _sampler;
 
-    /// <summary>The most urgent verdicts of the latest sampling round.</summary>
+    /// <summary>The most urgent statuses of the latest sampling round.</summary>
     public IReadOnlyList<(string Group, Condition Condition)> Verdicts { get; private set; } = [];
 
     private long WallClockMs => time.WallClockMs();
@@ -41,7 +41,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     public void OnRebalanced(string groupId) => Change(groupId, memory => memory with { RebalancingSinceMs = null, Awaited = "" });
 
     /// <summary>The notes on distinct groups, in their order. Those of a group are null if this node cannot serve it now.</summary>
-    /// <param name="isVisible">Selects the topics that the caller may see. A verdict rests on these alone.</param>
+    /// <param name="isVisible">Selects the topics that the caller may see. A status rests on these alone.</param>
     public async Task<List<GroupNotes?>> NotesOfAsync(List<string> groupIds, bool withVerdicts, Func<string, bool> isVisible)
     {
         var verdicts = withVerdicts && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [];
@@ -140,7 +140,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     {
         lock (_lock)
         {
-            // A memory holds times of day, which verdicts show. After a step they would make a healthy group look stuck for hours.
+            // A memory holds times of day, which statuses show. After a step they would make a healthy group look stuck for hours.
             if (_wallClock.TakeStep())
                 _memories.Clear();
             return _memories.GetValueOrDefault(groupId) ?? new(windowMs);

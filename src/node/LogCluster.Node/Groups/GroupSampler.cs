@@ -89,7 +89,7 @@ public sealed class GroupSampler(
     private static LogPosition? PositionOf(PartitionSample partition) =>
         partition.Lag.FirstUnreadOffset is { } offset ? new(partition.Id, offset) : null;
 
-    /// <summary>A search that has found nothing goes on where it stopped.</summary>
+    /// <summary>A search that has found nothing continues where it stopped.</summary>
     private async Task<Dictionary<LogPosition, FirstRecord>> FindRecordsAsync(IEnumerable<LogPosition> positions)
     {
         var image = metadata.Current;

@@ -19,7 +19,7 @@ internal sealed class SamplingSchedule
     /// <summary>True in the last round of each window. Since the previous such round, every group has had its turn.</summary>
     public bool IsWindowOver => _round % GroupMemory.SamplesPerWindow == 0;
 
-    /// <summary>Begins a round. The groups that rest in it keep their verdict.</summary>
+    /// <summary>Begins a round. The groups that rest in it keep their status.</summary>
     public (List<string> Sampled, List<string> Resting) Next(IEnumerable<(string Id, bool HasMembers)> groups)
     {
         _round++;

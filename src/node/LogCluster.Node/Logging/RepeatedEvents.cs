@@ -5,7 +5,7 @@ namespace LogCluster.Node.Logging;
 
 /// <summary>
 /// Keeps one kind of event from filling the log. After some lines within a period the rest are only counted, and one line at the end of the
-/// period says how many. While an event goes on like that, its periods become longer. Thread-safe.
+/// period says how many. While an event continues like that, its periods become longer. Thread-safe.
 /// </summary>
 internal sealed partial class RepeatedEvents(ILogger output, TimeProvider time)
 {

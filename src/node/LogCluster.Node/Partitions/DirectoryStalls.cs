@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Notices a disk that neither fails nor answers (<c>log.dir.failure.timeout.ms</c>), and that it answers again. It takes no lock of a
+/// Notices a disk that neither fails nor responds (<c>log.dir.failure.timeout.ms</c>), and that it responds again. It takes no lock of a
 /// log or a partition: the threads that wait for the disk hold those. Started and stopped once.
 /// </summary>
 public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpan limit, TimeProvider time, ILogger logger)
@@ -20,7 +20,7 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
     private readonly AsyncSignal _stop = new(time);
     private volatile string[] _stalled = [];
 
-    /// <summary>A sentence for each directory whose disk does not answer. From any thread.</summary>
+    /// <summary>A sentence for each directory whose disk does not respond. From any thread.</summary>
     public IEnumerable<string> Reasons =>
         _stalled.Select(path => $"The disk of {path} has not responded for {new Duration(limit)} (log.dir.failure.timeout.ms).");
 

@@ -174,7 +174,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     {
         try
         {
-            // The loop goes on, and may start another one.
+            // The loop continues, and may start another one.
             await Task.Yield();
             await CompactAsync(partition, range);
         }

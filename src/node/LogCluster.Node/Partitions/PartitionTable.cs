@@ -13,8 +13,8 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// The partitions that have a replica on this node. It creates, changes and removes them as the metadata says. Thread-safe; look-ups take
-/// no lock. A partition that cannot be applied, such as one whose log cannot be created, answers with errors until
+/// The partitions that have a replica on this node. It creates, changes and removes them as the metadata says. Thread-safe; lookups take
+/// no lock. A partition that cannot be applied, such as one whose log cannot be created, responds with errors until
 /// <see cref="RetryMissing"/> succeeds.
 /// </summary>
 public sealed class PartitionTable(LiveConfig config, LogDirectorySet directories, ReplicationContext context, RecordRuleOf ruleOf)

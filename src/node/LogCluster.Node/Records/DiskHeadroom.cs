@@ -7,7 +7,7 @@ namespace LogCluster.Node.Records;
 
 /// <summary>
 /// Stops the publishers of messages that will be forwarded, before the disk is full. Such a message leaves only after it has been written
-/// again, so a backlog that took the last byte would never drain. Large messages of AMQP stop there too, so that small ones go on.
+/// again, so a backlog that took the last byte would never drain. Large messages of AMQP stop there too, so that small ones continue.
 /// Thread-safe.
 /// </summary>
 /// <param name="pendingBytesOf">The messages that wait in a partition of an exchange; 0 for any other.</param>

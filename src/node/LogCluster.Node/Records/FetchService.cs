@@ -11,7 +11,7 @@ namespace LogCluster.Node.Records;
 
 /// <summary>
 /// The only way by which consumers and followers read a log by its offsets, whatever their protocol. A fetch reads all its partitions,
-/// waits for news while that is too little, and reads again. Each read checks the client's rights and its quota, because a long poll
+/// waits for news while that is too little, and reads again. Each read checks the client's permissions and its quota, because a long poll
 /// outlasts changes of both. Thread-safe.
 /// </summary>
 /// <param name="bytesMax"><c>fetch.max.bytes</c></param>

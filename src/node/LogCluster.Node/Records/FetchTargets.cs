@@ -161,7 +161,7 @@ public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition 
     /// <summary>Where to read, as the last request that named the partition says.</summary>
     public FetchPosition Wanted { get; set; } = wanted;
 
-    /// <summary>The replica that the last read found, which saves the next one the look-up.</summary>
+    /// <summary>The replica that the last read found, which saves the next one the lookup.</summary>
     internal Partition? Partition { get; set; }
 
     public long FetchOffset => Wanted.Offset;

@@ -5,14 +5,14 @@ using LogCluster.Node.Authorization;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// Applies the rights and quotas of an owner to the parts of its <see cref="StandingWork"/> that come before a write. Work without an
+/// Applies the permissions and quotas of an owner to the parts of its <see cref="StandingWork"/> that come before a write. Work without an
 /// owner passes. Thread-safe.
 /// </summary>
 public sealed class OwnerGuard(RecordContext node)
 {
     public bool HasAuthorizer => node.Authorizer.Policy is not null;
 
-    /// <summary>Says which right the owner has lost, as a clause, and audits that; null if the work may go on.</summary>
+    /// <summary>Says which permission the owner has lost, as a clause, and audits that; null if the work may continue.</summary>
     public string? FindDenial(Sender? owner, params IEnumerable<TopicPermission> permissions) =>
         owner is null ? null : node.Authorizer.AccessOf(owner.Value).FindDenial(permissions, isAudited: true);
 

@@ -37,7 +37,7 @@ public sealed partial class DirectoryMoves(
     private long WallClockMs => time.WallClockMs();
 
     /// <summary>
-    /// Begins a move, which replaces one that is under way. A move to the replica's own directory only ends that one. Throws
+    /// Begins a move, which replaces one that is in progress. A move to the replica's own directory only ends that one. Throws
     /// <see cref="IOException"/>.
     /// </summary>
     public void Begin(Partition partition, LogDirectory target)
@@ -116,7 +116,7 @@ public sealed partial class DirectoryMoves(
         }
         catch (Exception fault)
         {
-            // Also an unexpected one: the other moves must go on.
+            // Also an unexpected one: the other moves must continue.
             End(partition, move, fault);
         }
 

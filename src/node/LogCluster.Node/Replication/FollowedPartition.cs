@@ -25,7 +25,7 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
     /// <summary>True if the replica's log accepts no more records. The next leader epoch or a restart brings a new assignment.</summary>
     public bool HasFailed { get; set; }
 
-    /// <summary>When the log last named the failure that goes on; null after a success.</summary>
+    /// <summary>When the log last named the failure that continues; null after a success.</summary>
     public long? FailureLoggedAt { get; set; }
 
     /// <summary>True once it has looked for a segment in the bucket at whose end it can begin.</summary>

@@ -12,7 +12,7 @@ namespace LogCluster.Node.Replication;
 /// Handles replicas that cannot do their work: the log failed, is damaged, could not be created, or the disk is full. If others are in
 /// sync, this broker reports the directory of such a replica as lost (KIP-858). The controller then elects another leader and removes the
 /// replica from the ISR. The damaged segments of a log are copied again from the leader, or all of it if need be. Any other replica resumes
-/// as a follower when its disk accepts records. Without another replica in sync it keeps its place and answers with errors.
+/// as a follower when its disk accepts records. Without another replica in sync it keeps its place and responds with errors.
 /// <see cref="ReportFailure"/> may be called from any thread; started and stopped once.
 /// </summary>
 internal sealed partial class ReplicaRecovery(

@@ -60,7 +60,7 @@ public sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan sa
     private readonly SampledRate _rate = new(samples, (long)sampleLength.TotalMilliseconds);
     private long _limit = Unlimited;
 
-    /// <summary>Bytes a second.</summary>
+    /// <summary>Bytes per second.</summary>
     public long Limit
     {
         get => Volatile.Read(ref _limit);

@@ -54,7 +54,7 @@ public sealed record NodeBudgets(
 
     /// <summary>
     /// For messages on their way to AMQP clients. When it is used up, they wait in their queues. Small frames also count as responses, of
-    /// which they so leave half to Kafka's clients.
+    /// which they so leave half to Kafka clients.
     /// </summary>
     public required MemoryBudget AmqpDeliveries { get; init; }
 

@@ -7,7 +7,7 @@ namespace LogCluster.Node.Runtime;
 
 /// <summary>
 /// Logs and counts failures that a unit of the node did not expect. The unit that reports a failure recovers or retires; the rest of the
-/// node goes on (decision 0012). A failure that repeats is logged once a minute, with a count. Thread-safe.
+/// node continues (decision 0012). A failure that repeats is logged once a minute, with a count. Thread-safe.
 /// </summary>
 /// <param name="observer">Sees every failure. In the simulator a failure without a cause is a defect.</param>
 public sealed partial class NodeFailures(

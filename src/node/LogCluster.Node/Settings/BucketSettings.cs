@@ -6,7 +6,7 @@ namespace LogCluster.Node.Settings;
 
 /// <summary>
 /// Where a node keeps old segments (KIP-405): in a bucket of S3, or in a directory. One address says it, or the <c>rsm.config</c> keys of
-/// Aiven's plug-in for Kafka, so that the file of a tiered broker works unchanged. Immutable.
+/// Aiven's plugin for Kafka, so that the file of a tiered broker works unchanged. Immutable.
 /// </summary>
 /// <param name="KeyPrefix">Begins the key of each object.</param>
 public sealed record BucketSettings(S3Address? S3, string? Directory, string KeyPrefix)
@@ -36,7 +36,7 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
 
     private static readonly string[] UsedTopicKeys = ["num.partitions", "replication.factor", "min.isr"];
 
-    /// <summary>The size in which the plug-in downloads our objects. Only their manifests have it.</summary>
+    /// <summary>The size in which the plugin downloads our objects. Only their manifests have it.</summary>
     public int PlugInChunkSize { get; private init; }
 
     /// <summary>The partitions of a new <c>__remote_log_metadata</c>.</summary>
@@ -51,7 +51,7 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
     /// <summary>True if the node has a bucket that it can read and write.</summary>
     public static bool IsServed(NodeConfig config) => config.RemoteLogStorageSystemEnable && ObstacleOf(config) is null;
 
-    /// <summary>True for a key of the plug-ins that has an effect on this node.</summary>
+    /// <summary>True for a key of the plugins that has an effect on this node.</summary>
     public static bool Uses(NodeConfig config, string key) =>
         (UsedKeys.Any(used => key == PlugInPrefix + used) || UsedTopicKeys.Any(used => key == TopicPrefix + used)) && IsServed(config);
 

@@ -23,7 +23,8 @@ public sealed record ListenerSpec(string Name, PeerAddress Address)
         host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
 
     /// <summary>
-    /// Checks the characters of a host. False for what cannot be a name or an address, such as a variable that no shell has replaced.
+    /// Checks the characters of a host. False for what cannot be a name or an address, such as an environment variable that no shell has
+    /// replaced.
     /// </summary>
     public static bool IsHost(string host) =>
         host.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '_' or ':' or '%');

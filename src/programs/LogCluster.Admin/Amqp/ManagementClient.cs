@@ -54,7 +54,7 @@ public sealed class ManagementClient(Cluster cluster)
     /// <summary>The same with the queues in which delayed exchanges keep their due messages.</summary>
     internal Task<List<AmqpQueueStorage>> StorageWithHiddenAsync() => TryListStorageAsync("queue-names");
 
-    /// <summary>Whether the caller has RabbitMQ's tags and permissions, and no other right. False if the cluster cannot say.</summary>
+    /// <summary>Whether the caller has RabbitMQ's tags and permissions, and no other permission. False if the cluster cannot say.</summary>
     public async Task<bool> HasOnlyPermissionsAsync()
     {
         try
@@ -241,7 +241,7 @@ public sealed class ManagementClient(Cluster cluster)
         return (status, json.IsEmpty ? null : JsonNode.Parse(json.Span));
     }
 
-    /// <summary>RabbitMQ has status 401 for a missing right.</summary>
+    /// <summary>RabbitMQ has status 401 for a missing permission.</summary>
     private static AdminException RefusalOf(int status, JsonNode? json) =>
         new($"AMQP: {Explain($"{json?["reason"]}")}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other)
         {
@@ -377,7 +377,7 @@ public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, str
 
 public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments)
 {
-    /// <summary>Its maker has lost a right, so it routes nothing.</summary>
+    /// <summary>Its maker has lost a permission, so it routes nothing.</summary>
     public bool IsDead { get; init; }
 }
 

@@ -52,7 +52,7 @@ public sealed class BackupClient(Cluster cluster)
         }
     }
 
-    /// <summary>Waits for a point that has all that is committed now. It fails when a problem has lasted for the timeout.</summary>
+    /// <summary>Waits for a restore point that has all that is committed now. It fails when a problem has lasted for the timeout.</summary>
     /// <param name="copyAgain">These topics are copied from their start.</param>
     public async Task<BackupResponse.BackupStatus> CopyNowAsync(IEnumerable<string> copyAgain, CancellationToken cancellation)
     {
@@ -80,8 +80,8 @@ public sealed class BackupClient(Cluster cluster)
         return status;
     }
 
-    /// <summary>Runs a restore to its end, and has a new coordinator go on with it. A cancellation ends only the wait.</summary>
-    /// <param name="request">It gets the backup and the time of the preview, so the same point is restored.</param>
+    /// <summary>Runs a restore to its end, and has a new coordinator continue with it. A cancellation ends only the wait.</summary>
+    /// <param name="request">It gets the backup and the time of the preview, so the same restore point is restored.</param>
     public async Task<BackupResponse.RestoreReport> RestoreAsync(
         BackupRequest request,
         BackupResponse.RestoreReport preview,

@@ -29,7 +29,7 @@ public enum AdminFault
     /// <summary>The group has members, and the cluster could hold it.</summary>
     GroupNotHeld,
 
-    /// <summary>A group that is to be held reads a partition that has records and no commit.</summary>
+    /// <summary>A group that is to be paused reads a partition that has records and no commit.</summary>
     PositionUnknown,
 
     /// <summary>A fan-out cannot be completed.</summary>

@@ -13,7 +13,7 @@ public sealed class BrokerConnection : IDisposable
     /// <summary>The first version that lists features. Every broker of Kafka 4 supports it.</summary>
     private const short ApiVersionsVersion = 3;
 
-    /// <summary>A listener ends the connection of a client without a login within this time.</summary>
+    /// <summary>A listener ends the connection of a client without authentication within this time.</summary>
     private static readonly TimeSpan RefusalTimeMax = TimeSpan.FromSeconds(1);
 
     private readonly ClusterAccess _access;

@@ -14,7 +14,7 @@ public sealed record ClusterAccess(
     TimeSpan Timeout
 )
 {
-    /// <summary>Opens every connection; by default without TLS and login.</summary>
+    /// <summary>Opens every connection; by default without TLS and authentication.</summary>
     public IDialer Dialer { get; init; } = Network;
 
     /// <summary>The id that every node must report; null takes that of the first node that responds.</summary>

@@ -13,12 +13,12 @@ public sealed class OpenMessages
 {
     private readonly RecordFetcher _fetcher;
 
-    /// <summary>Lacks the partitions whose coordinator does not say which records are finished.</summary>
+    /// <summary>Lacks the partitions whose coordinator does not say which records are acknowledged.</summary>
     private readonly Dictionary<TopicPartition, List<QueueOutline.OffsetSpan>> _live = [];
 
     private OpenMessages(RecordFetcher fetcher) => _fetcher = fetcher;
 
-    /// <summary>False if finished messages may be among them: with priorities, on Apache Kafka, or on an older node.</summary>
+    /// <summary>False if acknowledged messages may be among them: with priorities, on Apache Kafka, or on an older node.</summary>
     public bool IsExact { get; private set; } = true;
 
     /// <summary>The offset after the last message, for each partition that has any.</summary>
@@ -43,7 +43,7 @@ public sealed class OpenMessages
         return found;
     }
 
-    /// <summary>For work that would repeat finished messages. Throws <see cref="AdminException"/> unless they are known.</summary>
+    /// <summary>For work that would repeat acknowledged messages. Throws <see cref="AdminException"/> unless they are known.</summary>
     /// <param name="work">Begins a sentence.</param>
     internal OpenMessages RequireExact(string queue, string work) =>
         IsExact

@@ -157,7 +157,7 @@ public sealed record DeadLetterQuery(
 
     private bool IsFromStart => From is null or OffsetPosition.Earliest;
 
-    /// <summary>The letters among the records that match the filter, and that their queue has not finished.</summary>
+    /// <summary>The letters among the records that match the filter, and that their queue has not acknowledged.</summary>
     internal async Task<IAsyncEnumerable<DeadLetter>> SelectAsync(AdminClient admin, IAsyncEnumerable<ConsumedRecord> records)
     {
         var isOfQueue = await IsOfQueueAsync(admin);

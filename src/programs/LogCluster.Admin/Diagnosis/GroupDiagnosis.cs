@@ -10,12 +10,12 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Diagnosis;
 
-/// <summary>Gets the verdicts on groups from their coordinators, and looks up the transaction or the key behind a problem.</summary>
+/// <summary>Gets the statuses of groups from their coordinators, and looks up the transaction or the key behind a problem.</summary>
 public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancellation)
 {
-    /// <summary>Returns a verdict on each group, worst first.</summary>
+    /// <summary>Returns a status of each group, worst first.</summary>
     /// <param name="observation">
-    /// How long to watch the groups whose coordinator sends no verdict. Null watches only those that are behind or rebalancing, until that
+    /// How long to watch the groups whose coordinator sends no status. Null watches only those that are behind or rebalancing, until that
     /// is explained.
     /// </param>
     public async Task<List<DiagnosedGroup>> RunAsync(IReadOnlyList<GroupDescription> groups, TimeSpan? observation)
@@ -89,7 +89,7 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
     }
 }
 
-/// <summary>A group with its verdict, and with the transaction or the key behind that if there is one. Immutable.</summary>
+/// <summary>A group with its status, and with the transaction or the key behind that if there is one. Immutable.</summary>
 /// <param name="Notes">Null on Apache Kafka.</param>
 public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? Notes, GroupVerdict Verdict)
 {
@@ -103,7 +103,7 @@ public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? No
     /// <summary>The figures of that queue while it is stuck. They tell a loop of requeues from a consumer that hangs.</summary>
     public QueueFigures? Figures { get; init; }
 
-    /// <summary>The topic whose fan-out holds the group; null without one.</summary>
+    /// <summary>The topic whose fan-out pauses the group; null without one.</summary>
     public string? FannedOutTopic { get; init; }
 
     public IEnumerable<PartitionLag> Lags => Verdict.Sample.Partitions.Select(partition => partition.Lag);

@@ -7,7 +7,7 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Admin.Diagnosis;
 
 /// <summary>
-/// Samples and judges groups whose coordinator sends no verdict: that of Apache Kafka, or an older node. Used by one caller, once.
+/// Samples and judges groups whose coordinator sends no status: that of Apache Kafka, or an older node. Used by one caller, once.
 /// </summary>
 internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellation)
 {

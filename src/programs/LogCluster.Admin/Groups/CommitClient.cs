@@ -120,7 +120,7 @@ public sealed class CommitClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Commits as a member of a generation. Without a member id, the coordinator takes it only from an empty or a held group.
+    /// Commits as a member of a generation. Without a member id, the coordinator takes it only from an empty or a paused group.
     /// </summary>
     public Task<ErrorCode> TryCommitAsync(
         string group,
@@ -194,7 +194,7 @@ public sealed class CommitClient(Cluster cluster)
     internal Task<SortedDictionary<TopicPartition, GroupOffset>> OutlineAsync(string group) =>
         _queues.FetchAsync(group, wantsOutlines: true);
 
-    /// <summary>Ends one record of a share group that is stopped or held.</summary>
+    /// <summary>Ends one record of a share group that is stopped or paused.</summary>
     internal async Task SkipAsync(string group, TopicPartition partition, long offset)
     {
         ThrowIfRefused(
@@ -204,7 +204,7 @@ public sealed class CommitClient(Cluster cluster)
         await _queues.WaitForLoadAsync(group, partition);
     }
 
-    /// <summary>Ends the records below these offsets in a share group that is stopped or held. It never moves the group back.</summary>
+    /// <summary>Ends the records below these offsets in a share group that is stopped or paused. It never moves the group back.</summary>
     internal async Task EndBelowAsync(string group, IReadOnlyDictionary<TopicPartition, long> ends)
     {
         var starts = await _queues.FetchAsync(group);

@@ -127,7 +127,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
             {
                 if (code == ErrorCode.None)
                     found[other.Group] = other;
-                // The group has just changed its type or was deleted, so the caller has to ask again.
+                // The group has just changed its type or was deleted, so the caller has to retry.
                 else
                     error = code == ErrorCode.GroupIdNotFound ? ErrorCode.CoordinatorLoadInProgress : code;
             }
@@ -251,7 +251,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>The committed offsets from a replica, while there is no coordinator; null otherwise.</summary>
     public SortedDictionary<TopicPartition, GroupOffset>? CopiedOffsets { get; init; }
 
-    /// <summary>Members of the newer protocols go on reading during a rebalance.</summary>
+    /// <summary>Members of the newer protocols continue reading during a rebalance.</summary>
     public bool IsRebalancing => GroupSample.IsRebalance(State);
 
     /// <summary>The topics that the members ask for, which need not exist. Empty for a classic group.</summary>
@@ -266,7 +266,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>Whether its offsets are the notes of a redrive, which has no consumers.</summary>
     public bool IsRedriveLedger => Group.StartsWith(GroupSample.RedrivePrefix, StringComparison.Ordinal);
 
-    /// <summary>The members as a verdict sees them, without any partitions yet.</summary>
+    /// <summary>The members as a status sees them, without any partitions yet.</summary>
     internal GroupSample ToSample(long atMs) =>
         new(
             Group,

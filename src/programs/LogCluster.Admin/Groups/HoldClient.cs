@@ -20,7 +20,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
             : description;
     }
 
-    /// <summary>Completes when no member has partitions. The hold stays even if that takes longer than the timeout.</summary>
+    /// <summary>Completes when no member has partitions. The pause stays even if that takes longer than the timeout.</summary>
     public async Task HoldAsync(string group)
     {
         await RequireHoldableAsync(group);
@@ -32,7 +32,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
         await WaitForPauseAsync(group);
     }
 
-    /// <summary>Ends the hold of a group, and returns false if it had none.</summary>
+    /// <summary>Ends the pause of a group, and returns false if it had none.</summary>
     public async Task<bool> ReleaseAsync(string group)
     {
         await RequireLogClusterAsync(group);
@@ -45,7 +45,7 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
         return before != "false";
     }
 
-    /// <summary>Throws unless the offsets of the group may change: it does not exist, has no members, or is held.</summary>
+    /// <summary>Throws unless the offsets of the group may change: it does not exist, has no members, or is paused.</summary>
     public async Task RequireChangeableAsync(string group)
     {
         if (await groups.FindAsync(group) is not { IsActive: true } active)

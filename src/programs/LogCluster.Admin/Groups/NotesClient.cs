@@ -17,8 +17,8 @@ public sealed class NotesClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Returns the notes with their verdicts, in the order of the groups. A coordinator judges only some thousand partitions for a request,
-    /// so this asks for the others as long as verdicts come.
+    /// Returns the notes with their statuses, in the order of the groups. A coordinator judges only some thousand partitions for a request,
+    /// so this asks for the others as long as statuses come.
     /// </summary>
     public async Task<List<GroupNotes?>> WithVerdictsAsync(IReadOnlyList<GroupDescription> groups)
     {

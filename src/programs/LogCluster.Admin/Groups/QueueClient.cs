@@ -84,7 +84,7 @@ internal sealed class QueueClient(Cluster cluster)
         });
 
     /// <summary>
-    /// Waits until the leader has loaded the changed state, and gives up silently at the timeout. Before that, the end of a hold would let
+    /// Waits until the leader has loaded the changed state, and gives up silently at the timeout. Before that, the end of a pause would let
     /// it push a record that the change has ended.
     /// </summary>
     public async Task WaitForLoadAsync(string group, TopicPartition partition)
@@ -120,7 +120,7 @@ internal sealed class QueueClient(Cluster cluster)
 
 /// <summary>The records of one partition in a share group, by state. Apache Kafka reports only the open ones.</summary>
 /// <param name="Open">All that are neither accepted nor dead; null if the leader does not respond.</param>
-/// <param name="Waiting">In a back-off, behind another record of their key, or on their way to the dead letters.</param>
+/// <param name="Waiting">In a backoff, behind another record of their key, or on their way to the dead letters.</param>
 /// <param name="Dead">Rejected, expired or out of attempts, since the start offset was last set.</param>
 public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long? Dead)
 {

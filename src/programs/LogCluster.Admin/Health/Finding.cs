@@ -172,7 +172,7 @@ public abstract record Finding
     /// <param name="Work">A group, or the topic of an exchange.</param>
     public sealed record MessagesWait(ResourceName Work, WaitReason Reason) : Finding;
 
-    /// <param name="Denial">A clause that names the owner and the right.</param>
+    /// <param name="Denial">A clause that names the owner and the permission.</param>
     public sealed record RightLost(ResourceName Work, string Denial) : Finding;
 
     /// <summary>An AMQP binding, alternate exchange, dead-letter route or policy no longer works.</summary>
@@ -193,7 +193,7 @@ public abstract record Finding
     /// <param name="Reason">What the tiered storage is or has, as the middle of a sentence.</param>
     public sealed record Tiered(string Reason) : Finding;
 
-    /// <summary>Some topic is tiered, but a broker has no plug-in by which Kafka would reach the bucket.</summary>
+    /// <summary>Some topic is tiered, but a broker has no plugin by which Kafka would reach the bucket.</summary>
     public sealed record PlugInMissing : Finding;
 
     /// <summary>Tiered topics whose object keys Aiven's plugin cannot read.</summary>

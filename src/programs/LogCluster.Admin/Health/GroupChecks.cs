@@ -6,7 +6,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of groups whose verdict is a problem, or that are held. It does not wait to watch them.</summary>
+/// <summary>Warns of groups whose verdict is a problem, or that are paused. It does not wait to watch them.</summary>
 internal static class GroupChecks
 {
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, CancellationToken cancellation)

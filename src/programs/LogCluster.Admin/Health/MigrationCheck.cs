@@ -73,7 +73,7 @@ public static class MigrationCheck
         return (new Finding.NoObstacle(), [.. found.Distinct()]);
     }
 
-    /// <summary>Kafka hides the values of a plug-in's keys, so only their names tell.</summary>
+    /// <summary>Kafka hides the values of a plugin's keys, so only their names tell.</summary>
     private static Finding.Tiered? ObstacleOfTiering(string key) =>
         key.Split('.') switch
         {

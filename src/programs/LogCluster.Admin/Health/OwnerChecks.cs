@@ -2,7 +2,9 @@ using LogCluster.Admin.Configs;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of exchanges and dead letters without an owner, or whose owner has lost a right, even while no message waits.</summary>
+/// <summary>
+/// Warns of exchanges and dead letters without an owner, or whose owner has lost a permission, even while no message waits.
+/// </summary>
 internal static class OwnerChecks
 {
     public static async Task<List<Finding>> RunAsync(AdminClient admin, IEnumerable<ResourceName> resources)

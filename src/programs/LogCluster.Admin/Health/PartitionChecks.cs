@@ -49,7 +49,7 @@ internal static class PartitionChecks
         return offline == 0 ? [] : [new Finding.CoordinatorsOffline(kind, offline, all.Count)];
     }
 
-    /// <summary>Names the absent brokers that partitions in doubt wait for, and the way to go on without them.</summary>
+    /// <summary>Names the absent brokers that partitions in doubt wait for, and the way to continue without them.</summary>
     private static async Task<List<Finding>> InDoubtAsync(AdminClient admin, IReadOnlySet<int> silent)
     {
         // The metadata omits brokers that the controller has fenced.
@@ -117,7 +117,7 @@ internal static class PartitionChecks
     private static async Task<HashSet<int>> FindDownAsync(Cluster cluster) =>
         [.. (await cluster.FindSilentAsync()).Except(await NodeChecks.FindRunningElsewhereAsync(cluster))];
 
-    /// <summary>Lists the moves under way, which only an active controller knows.</summary>
+    /// <summary>Lists the moves in progress, which only an active controller knows.</summary>
     private static async Task<IReadOnlyList<MoveUnderWay>> FindMovesAsync(AdminClient admin) =>
         await admin.Cluster.TryDescribeQuorumAsync() is null ? [] : await admin.Reassignments.ListAsync();
 

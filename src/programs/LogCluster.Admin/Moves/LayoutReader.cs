@@ -4,7 +4,7 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Moves;
 
-/// <summary>Reads the layout of a cluster for a plan, and the moves that are under way.</summary>
+/// <summary>Reads the layout of a cluster for a plan, and the moves that are in progress.</summary>
 public static class LayoutReader
 {
     public static async Task<(ClusterLayout Layout, IReadOnlyList<MoveUnderWay> UnderWay)> ReadAsync(AdminClient admin)

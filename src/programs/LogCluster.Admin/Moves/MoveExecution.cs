@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Moves;
 
 /// <summary>
 /// Carries out moves, some at a time. The controller lets the old replicas of a partition go only when all new ones are in sync, so a move
-/// never costs redundancy. It goes on without this client, and the next run finds it. Used by one caller.
+/// never costs redundancy. It continues without this client, and the next run finds it. Used by one caller.
 /// </summary>
 /// <param name="timeout">How long all moves may take; null for any time.</param>
 public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, TimeSpan? timeout, CancellationToken cancellation)

@@ -22,7 +22,7 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
     public bool HasLiftedLimits { get; private set; }
 
     /// <param name="resumed">
-    /// The moves under way that this run waits for. Without a rate they lose their limits, and the other moves keep theirs.
+    /// The moves in progress that this run waits for. Without a rate they lose their limits, and the other moves keep theirs.
     /// </param>
     public async Task ReplaceLimitsAsync(IReadOnlyList<MoveUnderWay> underWay, IEnumerable<MoveUnderWay> resumed)
     {
@@ -68,7 +68,7 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
         }
     }
 
-    /// <summary>Limits the moves that begin now, and those that are under way.</summary>
+    /// <summary>Limits the moves that begin now, and those that are in progress.</summary>
     public async Task LimitAsync(IEnumerable<ReplicaMove> beginning, IEnumerable<MoveUnderWay> underWay)
     {
         if (bytesPerSecond is null)

@@ -39,7 +39,7 @@ public sealed class NodeClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Finds out which program each node runs, and omits the nodes that do not respond. A broker of LogCluster asks the
+    /// Finds out which binary each node runs, and omits the nodes that do not respond. A broker of LogCluster asks the
     /// <paramref name="controllers"/>, so they are unknown while all brokers run Kafka, and without DESCRIBE on the cluster.
     /// </summary>
     public async Task<Dictionary<int, NodeSoftware>> FindProgramsAsync(IEnumerable<BrokerState> brokers, List<int> controllers)
@@ -105,8 +105,8 @@ public sealed class NodeClient(Cluster cluster)
     }
 
     /// <summary>
-    /// Finds the nodes that have given up their role as a broker: the broker is fenced and silent, but the node goes on as a voter. A node
-    /// that starts or stops looks the same for a moment, so this takes <paramref name="observation"/> if there is any such node.
+    /// Finds the nodes that have given up their role as a broker: the broker is fenced and silent, but the node continues as a voter. A
+    /// node that starts or stops looks the same for a moment, so this takes <paramref name="observation"/> if there is any such node.
     /// </summary>
     public async Task<List<int>> FindFormerBrokersAsync(IEnumerable<BrokerState> brokers, TimeSpan observation)
     {

@@ -3,12 +3,12 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Holds a group, so that its members read nothing, or releases it. A hold of a fan-out ends only with that fan-out.</summary>
+/// <summary>Pauses a group, so that its members read nothing, or resumes it. A pause of a fan-out ends only with that fan-out.</summary>
 public sealed class GroupHold(AdminClient admin, string group)
 {
     /// <param name="isHeld">The state that the group is to have.</param>
     /// <param name="uncommitted">
-    /// Where the group is in partitions that have records and no commit. Without it such a hold is refused.
+    /// Where the group is in partitions that have records and no commit. Without it such a pause is refused.
     /// </param>
     public async Task<HoldPlan> PlanAsync(bool isHeld, OffsetPosition? uncommitted = null)
     {
@@ -26,7 +26,7 @@ public sealed class GroupHold(AdminClient admin, string group)
         return new(isHeld, []);
     }
 
-    /// <summary>Returns false if there was no hold to release.</summary>
+    /// <summary>Returns false if there was no pause to end.</summary>
     public async Task<bool> ApplyAsync(HoldPlan plan)
     {
         if (!plan.IsHeld)
@@ -37,7 +37,7 @@ public sealed class GroupHold(AdminClient admin, string group)
     }
 }
 
-/// <summary>Whether a group is to be held or released.</summary>
+/// <summary>Whether a group is to be paused or resumed.</summary>
 public sealed record HoldPlan(bool IsHeld, IReadOnlyList<PlanWarning> Warnings)
 {
     /// <summary>The offsets for partitions without a commit.</summary>

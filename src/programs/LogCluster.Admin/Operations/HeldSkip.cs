@@ -2,7 +2,7 @@ using LogCluster.Admin.Topics;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>A <see cref="RecordSkip"/> that also works while the members run: it holds the group, skips, and releases the group.</summary>
+/// <summary>A <see cref="RecordSkip"/> that also works while the members run: it pauses the group, skips, and releases the group.</summary>
 public sealed class HeldSkip(AdminClient admin, string group, TopicPartition partition, string? deadLetterTopic)
 {
     private readonly RecordSkip _skip = new(admin, group);
@@ -23,7 +23,7 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
         return new(skip, hold, [.. skip.Offsets.Warnings.Where(warning => warning != running), paused]);
     }
 
-    /// <summary>If a member hangs, this fails and the hold stays, so that a second try succeeds when that member is gone.</summary>
+    /// <summary>If a member hangs, this fails and the pause stays, so that a second try succeeds when that member is gone.</summary>
     public async Task ApplyAsync(HeldSkipPlan plan)
     {
         if (plan.Hold is null)
@@ -45,5 +45,5 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
     }
 }
 
-/// <summary>A skip, and the hold that it needs; null if the group is stopped or held already.</summary>
+/// <summary>A skip, and the pause that it needs; null if the group is stopped or paused already.</summary>
 public sealed record HeldSkipPlan(SkipPlan Skip, HoldPlan? Hold, IReadOnlyList<PlanWarning> Warnings);

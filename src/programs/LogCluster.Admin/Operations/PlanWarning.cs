@@ -10,7 +10,7 @@ public abstract record PlanWarning
     /// <summary>The only warning that blocks a plan: applying it fails while the members run.</summary>
     public sealed record GroupRunning(string Group, bool CanBeHeld) : PlanWarning;
 
-    /// <summary>The operation holds the group for a moment, and first commits the log start in partitions without a commit.</summary>
+    /// <summary>The operation pauses the group for a moment, and first commits the log start in partitions without a commit.</summary>
     public sealed record GroupPaused(IReadOnlyList<TopicPartition> Uncommitted) : PlanWarning;
 
     /// <summary>So many partitions have fewer in-sync replicas than a new min.insync.replicas.</summary>
@@ -26,7 +26,7 @@ public abstract record PlanWarning
 
     public sealed record PositionMoves(long SkippedCount, long RepeatedCount) : PlanWarning
     {
-        /// <summary>A queue has finished some of the skipped records already, and does not say which.</summary>
+        /// <summary>A queue has acknowledged some of the skipped records already, and does not say which.</summary>
         public bool MaySkipFewer { get; init; }
     }
 
@@ -70,12 +70,14 @@ public abstract record PlanWarning
 
     public sealed record RecordsRepeated(string Topic) : PlanWarning;
 
-    /// <summary>With an authorizer: the writers of a dead-letter topic may have no right on the origins that its records name.</summary>
+    /// <summary>
+    /// With an authorizer: the writers of a dead-letter topic may have no permission on the origins that its records name.
+    /// </summary>
     public sealed record OriginsFromHeaders(string DeadLetterTopic, IReadOnlyList<string> Origins) : PlanWarning;
 
     public sealed record ProducerFenced(TransactionInfo Transaction) : PlanWarning;
 
-    /// <summary>The operation holds a queue for a moment.</summary>
+    /// <summary>The operation pauses a queue for a moment.</summary>
     public sealed record ConsumersPaused : PlanWarning;
 
     public sealed record MessageSkipped : PlanWarning;

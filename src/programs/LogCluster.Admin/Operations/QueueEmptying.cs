@@ -156,7 +156,7 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     }
 }
 
-/// <summary>The messages that a queue would lose now, and whether its consumers must be held for that.</summary>
+/// <summary>The messages that a queue would lose now, and whether its consumers must be paused for that.</summary>
 public sealed record EmptyingPlan(long Count, bool Pauses, IReadOnlyList<PlanWarning> Warnings)
 {
     /// <summary>The topics of both queues.</summary>

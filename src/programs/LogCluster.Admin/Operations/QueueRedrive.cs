@@ -56,7 +56,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         var group = queue.RequireGroup();
         if (!queue.IsDeclared && await admin.Configs.ReadAsync(ResourceName.Group(group), DeadLetterClient.TopicKey) is { Length: > 0 } own)
             return new(own, filter with { Group = group });
-        // The topic still has the letters that the queue has finished.
+        // The topic still has the letters that the queue has acknowledged.
         _ = (await OpenMessages.FindAsync(admin, group)).RequireExact(queue.Name, "A redrive");
         return (await admin.Commits.FetchAsync(group)).ToList() is [var (id, start)]
             ? new(id.Topic, filter, id.Partition, new OffsetPosition.At(start.Offset)) { Queue = group }

@@ -8,15 +8,15 @@ namespace LogCluster.Admin.Operations;
 
 /// <summary>
 /// The topics that a redrive may read and write because a header says so. Any writer of a dead-letter topic can forge that header, and the
-/// redrive has the rights of an operator. So with an authorizer something else must confirm an origin: the operator, the name of the
-/// dead-letter topic, the settings of an exchange, or AMQP's way from that queue to this one. A target whose owner has lost a right does
-/// not count. Immutable.
+/// redrive has the permissions of an operator. So with an authorizer something else must confirm an origin: the operator, the name of the
+/// dead-letter topic, the settings of an exchange, or AMQP's way from that queue to this one. A target whose owner has lost a permission
+/// does not count. Immutable.
 /// </summary>
 /// <param name="confirmed">Null trusts all.</param>
-/// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any right on that of a topic.</param>
+/// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any permission on that of a topic.</param>
 internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed, bool trustsName)
 {
-    /// <summary>Headers choose among the trusted origins, and their writers may have no right on those.</summary>
+    /// <summary>Headers choose among the trusted origins, and their writers may have no permission on those.</summary>
     public bool RestsOnHeaders => confirmed is not null;
 
     public static async Task<TrustedOrigins> FindAsync(AdminClient admin, DeadLetterQuery query)
@@ -56,7 +56,7 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
             );
     }
 
-    /// <summary>The suffix counts too, because the caller may lack the right to read the settings of the topic.</summary>
+    /// <summary>The suffix counts too, because the caller may lack the permission to read the settings of the topic.</summary>
     private static async Task<bool> MayBeOfAmqpAsync(AdminClient admin, string topic) =>
         (await admin.Configs.ReadTopicsAsync([topic], "amqp.queue.id")).Any(setting => setting.Value.Length > 0)
         || (topic.EndsWith("-queue", StringComparison.Ordinal) && await new ManagementClient(admin.Cluster).IsServedAsync());

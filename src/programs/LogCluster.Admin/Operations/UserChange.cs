@@ -28,7 +28,7 @@ public sealed class UserChange(AdminClient admin, string user)
         if (exists)
             throw new AdminException($"User {user} exists.", AdminFault.UserExists);
         UserClient.RequirePlainName(user);
-        // The token of an earlier user of this name would log in as the new one.
+        // The token of an earlier user of this name would authenticate as the new one.
         if (await admin.Users.OwnsTokensAsync(user))
             throw new AdminException($"The name {user} still owns delegation tokens. Expire them first, or choose another name.");
         return new(action, []);

@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Operations;
 
 /// <summary>
 /// Makes the caller the owner of the ownerless work of an exchange or a group, by repeating its settings (decision 0022). It repeats
-/// nothing that has an owner, so an operator lends no rights to the binding of a tenant.
+/// nothing that has an owner, so an operator lends no permissions to the binding of a tenant.
 /// </summary>
 public sealed class WorkTakeover(AdminClient admin, ResourceName work)
 {
@@ -24,7 +24,7 @@ public sealed class WorkTakeover(AdminClient admin, ResourceName work)
         return new(topics, [.. settings.Select(setting => RepetitionOf(setting.Name, setting.Value ?? "", topics)).OfType<ConfigChange>()]);
     }
 
-    /// <summary>Throws <see cref="AdminException"/> if the plan is empty, or the caller lacks a right that the work needs.</summary>
+    /// <summary>Throws <see cref="AdminException"/> if the plan is empty, or the caller lacks a permission that the work needs.</summary>
     public Task ApplyAsync(TakeoverPlan plan) =>
         plan.Repetitions.Count > 0
             ? admin.Configs.ApplyAsync(work, plan.Repetitions, validateOnly: false)

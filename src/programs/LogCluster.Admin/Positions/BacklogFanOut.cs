@@ -6,8 +6,8 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Positions;
 
 /// <summary>
-/// Spreads the backlog of a group over a wider topic. The group is held meanwhile, so newer records of a key do not overtake. An exchange
-/// copies the records, and its <c>exchange.source</c> is the only state: any client can go on after any step. Throws
+/// Spreads the backlog of a group over a wider topic. The group is paused meanwhile, so newer records of a key do not overtake. An exchange
+/// copies the records, and its <c>exchange.source</c> is the only state: any client can continue after any step. Throws
 /// <see cref="AdminException"/>.
 /// </summary>
 public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
@@ -24,7 +24,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
 
     private string ExchangeName => Target + CopierSuffix;
 
-    /// <summary>Throws <see cref="HeldForFanOutException"/> while a fan-out of this group is under way.</summary>
+    /// <summary>Throws <see cref="HeldForFanOutException"/> while a fan-out of this group is in progress.</summary>
     internal static async Task RequireNoneAsync(AdminClient admin, string group)
     {
         var read = (await admin.Commits.FetchAsync(group)).Keys.Select(id => id.Topic);
@@ -32,7 +32,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             throw new HeldForFanOutException(group, fannedOut);
     }
 
-    /// <summary>Finds the topic whose fan-out is under way, among those that a group reads; null if there is none.</summary>
+    /// <summary>Finds the topic whose fan-out is in progress, among those that a group reads; null if there is none.</summary>
     internal static async Task<string?> FindTopicAsync(AdminClient admin, string group, IEnumerable<string> read)
     {
         var suffix = SuffixOf(group) + CopierSuffix;
@@ -84,7 +84,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         return new(topic, [.. ranges]);
     }
 
-    /// <summary>Creates the target, holds the group, and makes the cluster copy.</summary>
+    /// <summary>Creates the target, pauses the group, and makes the cluster copy.</summary>
     public async Task<ExchangeInfo> BeginAsync(int partitionCount)
     {
         var metadata = await admin.Cluster.DescribeAsync([topic, Target]);

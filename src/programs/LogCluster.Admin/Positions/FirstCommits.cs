@@ -4,8 +4,8 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Positions;
 
 /// <summary>
-/// Gives each partition that a group reads a commit before the group is held. A member that gets a partition without one back begins at its
-/// <c>auto.offset.reset</c>, by default the end, and so skips all that was written during the hold.
+/// Gives each partition that a group reads a commit before the group is paused. A member that gets a partition without one back begins at
+/// its <c>auto.offset.reset</c>, by default the end, and so skips all that was written during the pause.
 /// </summary>
 internal sealed class FirstCommits(AdminClient admin, string group)
 {

@@ -5,8 +5,8 @@ using LogCluster.Records;
 namespace LogCluster.Admin.Queues;
 
 /// <summary>
-/// Publishes to a queue. A declared one gets its messages as from a client of AMQP, so its rights and its length limit count. One caller at
-/// a time, which disposes it.
+/// Publishes to a queue. A declared one gets its messages as from a client of AMQP, so its permissions and its length limit count. One
+/// caller at a time, which disposes it.
 /// </summary>
 public sealed class QueuePublisher(AdminClient admin, QueueInfo queue, IReadOnlyList<KeyValuePair<string, string>> headers) : IDisposable
 {

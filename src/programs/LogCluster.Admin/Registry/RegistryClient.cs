@@ -40,7 +40,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
     public Task<SchemaSource> ReadAsync(SchemaTag tag) =>
         CallAsync("GET", $"/schemas/{(tag.Guid is null ? "ids" : "guids")}/{tag}", SchemaSource.From);
 
-    /// <summary>The latest version; null without a registry, the subject or the right to it.</summary>
+    /// <summary>The latest version; null without a registry, the subject or the permission to it.</summary>
     public async Task<SchemaVersion?> FindAsync(string subject)
     {
         try

@@ -50,7 +50,7 @@ public sealed class UserClient(Cluster cluster)
     /// <summary>Creates the user if necessary. Each mechanism needs its own request, so repeat the call after a failure.</summary>
     public async Task SetPasswordAsync(string user, string password)
     {
-        // One connection for all: a new one might have to log in with the password that has just changed.
+        // One connection for all: a new one might have to authenticate with the password that has just changed.
         var controller = await cluster.ControllerAsync();
         foreach (var mechanism in ScramMechanism.All)
         {

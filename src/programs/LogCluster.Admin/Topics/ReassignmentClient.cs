@@ -13,7 +13,7 @@ public sealed class ReassignmentClient(Cluster cluster)
     /// Starts moves, and returns the partitions that the controller refused, with the errors. Null as the new replicas cancels a move; that
     /// there is none is no error.
     /// </summary>
-    /// <param name="keepsFactor">The controller refuses another number of replicas than a partition has, if it can (KIP-860).</param>
+    /// <param name="keepsFactor">The controller refuses another replication factor than a partition has, if it can (KIP-860).</param>
     public async Task<SortedDictionary<TopicPartition, (ErrorCode Error, string Reason)>> ReassignAsync(
         IEnumerable<(TopicPartition Partition, IReadOnlyList<int>? Replicas)> targets,
         bool keepsFactor = false
@@ -51,7 +51,7 @@ public sealed class ReassignmentClient(Cluster cluster)
         return failed;
     }
 
-    /// <summary>The moves under way, in the order of their partitions.</summary>
+    /// <summary>The moves in progress, in the order of their partitions.</summary>
     public async Task<IReadOnlyList<MoveUnderWay>> ListAsync()
     {
         var controller = await cluster.ControllerAsync();

@@ -32,7 +32,7 @@ internal interface INodePart
     /// <summary>Ends everything that a request may wait for.</summary>
     Task AbortWaitsAsync() => Task.CompletedTask;
 
-    /// <summary>Stops the part, which then writes to no log. No request is under way.</summary>
+    /// <summary>Stops the part, which then writes to no log. No request is in progress.</summary>
     Task StopAsync() => Task.CompletedTask;
 }
 

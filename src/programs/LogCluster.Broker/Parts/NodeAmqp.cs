@@ -64,7 +64,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
 
     /// <summary>
     /// Throws <see cref="BrokerConfigurationException"/> if RabbitMQ permissions exist, but no authorizer is configured. RabbitMQ settings
-    /// enable one implicitly, so removing a variable or adding one security setting would otherwise open every queue.
+    /// enable one implicitly, so removing an environment variable or adding one security setting would otherwise open every queue.
     /// </summary>
     public void RequireEnforcement(NodeConfig config)
     {

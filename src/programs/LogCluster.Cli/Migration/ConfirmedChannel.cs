@@ -4,7 +4,8 @@ using RabbitMQ.Client;
 namespace LogCluster.Cli.Migration;
 
 /// <summary>
-/// Publishes in order, with many confirms under way. The library's own tracking would add a header to each message. One publish at a time.
+/// Publishes in order, with many confirms in progress. The library's own tracking would add a header to each message. One publish at a
+/// time.
 /// </summary>
 internal sealed class ConfirmedChannel
 {

@@ -30,7 +30,7 @@ internal sealed class MigrationEndpoint : IDisposable
     private readonly string _apiOption;
 
     /// <param name="password">Replaces that of the address; null for none.</param>
-    /// <param name="loginAdvice">The sentence that follows a refused login.</param>
+    /// <param name="loginAdvice">The sentence that follows a refused authentication.</param>
     /// <param name="apiOption">The option that names the management API of this end.</param>
     public MigrationEndpoint(Uri address, Uri? api, string? password, TimeSpan timeout, string loginAdvice, string apiOption)
     {

@@ -137,7 +137,7 @@ internal sealed class MigrationPlan
         var hosts = queues.Select(queue => queue.Host).Distinct(StringComparer.Ordinal).ToList();
         foreach (var host in hosts)
             await (await source.ConnectAsync(host, cancellation)).DisposeAsync();
-        // A virtual host that the move will add cannot be opened yet, and the user may have no right in the others.
+        // A virtual host that the move will add cannot be opened yet, and the user may have no permission in the others.
         var existing = Items(await target.GetAsync("vhosts?columns=name", cancellation)).Select(NameOf);
         foreach (var host in hosts.Intersect(existing, StringComparer.Ordinal).DefaultIfEmpty())
             await target.ProbeAsync(host, cancellation);
@@ -245,7 +245,7 @@ internal sealed class MigrationPlan
         }
         catch (AdminException)
         {
-            // A tenant may move its queues without any right on users.
+            // A tenant may move its queues without any permission on users.
             return;
         }
 

@@ -8,7 +8,7 @@ namespace LogCluster.Cli.Offline;
 /// <summary>Takes the secrets out of metadata records, since people paste dumps into tickets.</summary>
 internal static class SecretRecords
 {
-    /// <summary>Words instead of keys, so that keys of single listeners, of plug-ins and of later versions are covered.</summary>
+    /// <summary>Words instead of keys, so that keys of single listeners, of plugins and of later versions are covered.</summary>
     private static readonly string[] Words = ["pass", "secret", "jaas", "key", "certificate", "credential", "token", "scram", "user"];
 
     /// <summary>Changes <paramref name="decoded"/>, and returns the record without its bytes if they have a secret.</summary>

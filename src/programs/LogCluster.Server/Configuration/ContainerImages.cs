@@ -17,7 +17,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     private const string OwnData = "data/meta.properties";
     private const string ClientAuthKey = "ssl.client.auth";
 
-    /// <summary>The variables that may have the cluster id, in the order of their precedence.</summary>
+    /// <summary>The environment variables that may have the cluster id, in the order of their precedence.</summary>
     private static readonly string[] ClusterIdVariables = ["KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "CLUSTER_ID"];
 
     /// <summary>Where Apache's and Bitnami's images look for a mounted file.</summary>
@@ -60,11 +60,11 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     private bool IsBitnami => Text("KAFKA_CFG_PROCESS_ROLES") is not null;
 
     /// <summary>
-    /// The images need the roles as soon as any variable is set. Without them this is no container, and its paths mean nothing.
+    /// The images need the roles as soon as any environment variable is set. Without them this is no container, and its paths mean nothing.
     /// </summary>
     private bool IsImage => IsBitnami || Text("KAFKA_PROCESS_ROLES") is not null;
 
-    /// <summary>True for a variable that <see cref="Complete"/> reads although it names no key.</summary>
+    /// <summary>True for an environment variable that <see cref="Complete"/> reads although it names no key.</summary>
     public static bool Reads(string variable) =>
         ClusterIdVariables.Contains(variable, StringComparer.Ordinal) || ClientAuthKeyOf(variable) is not null;
 
@@ -135,7 +135,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             _ => null,
         };
 
-    /// <summary>Bitnami has one variable for all listeners, and one for each.</summary>
+    /// <summary>Bitnami has one environment variable for all listeners, and one for each.</summary>
     private static string? ClientAuthKeyOf(string variable) =>
         variable.Split('_') switch
         {
@@ -145,7 +145,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             _ => null,
         };
 
-    /// <summary>The key that an image derives from a variable that names one of its files of secrets.</summary>
+    /// <summary>The key that an image derives from an environment variable that names one of its files of secrets.</summary>
     private static string? StoreKeyOf(string variable) =>
         variable.Split('_') switch
         {
@@ -155,7 +155,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             _ => null,
         };
 
-    /// <summary>The scripts take an empty variable for one that is not set.</summary>
+    /// <summary>The scripts take an empty environment variable for one that is not set.</summary>
     private string? Text(string variable) => environment[variable] is string { Length: > 0 } value ? value : null;
 
     private static ConfigValue Default(string key, string value) => new(key, value, ConfigSource.Default, "default of the container image");

@@ -17,7 +17,9 @@ internal static partial class EnvironmentSettings
     private const string KafkaPrefix = "KAFKA_";
     private const string BitnamiPrefix = "KAFKA_CFG_";
 
-    /// <summary>Variables with our prefix that are not configuration: the file to read, and those of images, logctl and tests.</summary>
+    /// <summary>
+    /// Environment variables with our prefix that are not configuration: the file to read, and those of images, logctl and tests.
+    /// </summary>
     private static readonly string[] NotKeys =
     [
         "LOGCLUSTER_CONFIG",
@@ -34,7 +36,7 @@ internal static partial class EnvironmentSettings
         "LOGCLUSTER_UPDATE_SNAPSHOTS",
     ];
 
-    /// <summary>Variables of Kafka's scripts and image that concern the JVM, its logging or the installation.</summary>
+    /// <summary>Environment variables of Kafka's scripts and image that concern the JVM, its logging or the installation.</summary>
     private static readonly string[] KafkaNotKeys =
     [
         "KAFKA_VERSION",

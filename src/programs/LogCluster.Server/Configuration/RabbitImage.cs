@@ -66,13 +66,13 @@ internal sealed partial class RabbitImage
 
     private RabbitSetting? NamedUser => _served.GetValueOrDefault("default_user") ?? _served.GetValueOrDefault("default_pass");
 
-    /// <summary>Null for a node without AMQP: the variables then belong to another program.</summary>
+    /// <summary>Null for a node without AMQP: the environment variables then belong to another program.</summary>
     public static RabbitImage? Find(IDictionary environment, bool hasAmqp) =>
         hasAmqp || environment[RabbitSettings.DataVariable] is string { Length: > 0 }
             ? Explained(() => new RabbitImage(RabbitSettings.Read(environment)))
             : null;
 
-    /// <summary>Whether every port asks for a login because of these settings.</summary>
+    /// <summary>Whether every port asks for authentication because of these settings.</summary>
     public static bool HasAddedLogins(NodeConfig config) => PermissionUpgrade.UsesRabbitDefaults(config);
 
     /// <summary>Returns the values that these settings add to <paramref name="given"/>, which override them.</summary>
@@ -194,7 +194,7 @@ internal sealed partial class RabbitImage
     private bool Protects(RabbitSetting setting) =>
         setting.Key switch
         {
-            // Applications name their login so, and share their variables. But other images make a user of it, in the place of guest.
+            // Applications name their login so, and share their variables. But other images make a user of it, in place of guest.
             "user" or "username" or "pass" or "password" => IsImage
                 && NamedUser is null
                 && !_served.ContainsKey("load_definitions")
@@ -203,7 +203,7 @@ internal sealed partial class RabbitImage
         };
 
     /// <summary>
-    /// RabbitMQ names each of its folders after its node, such as rabbit@host. A node beside them would seem to have lost all.
+    /// RabbitMQ names each of its directories after its node, such as rabbit@host. A node beside them would seem to have lost all.
     /// </summary>
     private void RefuseDataOfRabbit()
     {

@@ -4,8 +4,8 @@ using System.Text.RegularExpressions;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Reads the settings that were written for RabbitMQ: its variables, rabbitmq.conf and conf.d, and the plain values of Erlang's formats.
-/// Each gets the key that it has in rabbitmq.conf, if it has one. Throws <see cref="IOException"/> for a file that cannot be read.
+/// Reads the settings that were written for RabbitMQ: its environment variables, rabbitmq.conf and conf.d, and the plain values of Erlang's
+/// formats. Each gets the key that it has in rabbitmq.conf, if it has one. Throws <see cref="IOException"/> for a file that cannot be read.
 /// </summary>
 internal static partial class RabbitSettings
 {
@@ -40,7 +40,7 @@ internal static partial class RabbitSettings
             );
         foreach (var file in FilesAt("enabled_plugins_file", $"{Folder}/enabled_plugins"))
             settings.AddRange(
-                Word().Matches(WithoutComments(file)).Select(name => new RabbitSetting("plugin", name.Value, $"the plug-in {name.Value}"))
+                Word().Matches(WithoutComments(file)).Select(name => new RabbitSetting("plugin", name.Value, $"the plugin {name.Value}"))
             );
         foreach (var file in FilesAt("conf_env_file", $"{Folder}/rabbitmq-env.conf"))
             settings.AddRange(

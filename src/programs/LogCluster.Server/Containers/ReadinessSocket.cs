@@ -5,7 +5,7 @@ namespace LogCluster.Server.Containers;
 
 /// <summary>
 /// A Unix socket that sends each connection <see cref="Ready"/> or the reasons against it, until it is disposed. So a health check needs
-/// no port, certificate or login, whatever the listeners are.
+/// no port, certificate or authentication, whatever the listeners are.
 /// </summary>
 internal sealed class ReadinessSocket : IDisposable
 {

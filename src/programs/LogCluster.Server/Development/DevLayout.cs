@@ -25,7 +25,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
     public string Advice =>
         $"{Addresses}Only this machine can connect. Ctrl-C stops it and keeps the data.{(HasRabbitLogins ? '\n' : ' ')}{FirstSteps}";
 
-    /// <summary>RabbitMQ's settings name the users, so neither guest nor a client without a login gets in.</summary>
+    /// <summary>RabbitMQ's settings name the users, so neither guest nor a client without authentication gets in.</summary>
     public bool HasRabbitLogins { get; init; }
 
     private string FirstSteps =>

@@ -142,7 +142,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         }
     }
 
-    /// <summary>Everybody gets the status of a health page, because probes do not log in. Its sentences may name anything.</summary>
+    /// <summary>Everybody gets the status of a health page, because probes do not authenticate. Its sentences may name anything.</summary>
     internal static IReadOnlyList<string> Shown(IReadOnlyList<string> sentences, Access access) =>
         sentences is [] || access.SeesEverything() ? sentences : [$"The details are hidden. {PageAccess.Hidden}"];
 }

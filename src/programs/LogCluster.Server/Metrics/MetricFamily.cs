@@ -4,7 +4,7 @@ using System.Diagnostics.Metrics;
 namespace LogCluster.Server.Metrics;
 
 /// <summary>
-/// One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one look-up, no allocation,
+/// One instrument with its series. Thread-safe: every request adds measurements, so a known series costs one lookup, no allocation,
 /// and no lock that other processors want.
 /// </summary>
 internal sealed class MetricFamily

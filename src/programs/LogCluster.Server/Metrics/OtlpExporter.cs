@@ -34,7 +34,9 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     private readonly PeriodicTimer _timer;
     private readonly Task _running;
 
-    /// <summary>Starts to send. Throws <see cref="BrokerConfigurationException"/> if the endpoint or a variable is wrong.</summary>
+    /// <summary>
+    /// Starts to send. Throws <see cref="BrokerConfigurationException"/> if the endpoint or an environment variable is wrong.
+    /// </summary>
     /// <param name="meters">Only the instruments of its meters are sent.</param>
     /// <param name="refresh">Updates the values that only their owners may read.</param>
     public OtlpExporter(IMeterFactory meters, Func<Task> refresh, NodeConfig config, ILogger logger)

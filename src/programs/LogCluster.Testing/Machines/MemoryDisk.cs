@@ -88,6 +88,6 @@ internal sealed class MemoryDisk(TimeProvider time) : IDisk
 
     private static FileNotFoundException Missing(string path) => new($"There is no file {path}.", path);
 
-    /// <summary>A directory in memory, with its files and folders by name.</summary>
+    /// <summary>A directory in memory, with its files and directories by name.</summary>
     private sealed class Folder() : ConcurrentDictionary<string, object>(concurrencyLevel: 1, capacity: 7, StringComparer.Ordinal);
 }

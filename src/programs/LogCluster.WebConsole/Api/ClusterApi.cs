@@ -105,7 +105,7 @@ internal static class ClusterApi
     }
 }
 
-/// <summary>The result of one health check. It is denied if the user lacks the rights to make it.</summary>
+/// <summary>The result of one health check. It is denied if the user lacks the permissions to make it.</summary>
 public sealed record CheckRow(string Area, bool IsHealthy, bool IsDenied, FindingRow[] Details, FindingRow[] Warnings);
 
 public sealed record FindingRow(string Text, Remedy[] Remedies);

@@ -9,7 +9,7 @@ using LogCluster.WebConsole.Sessions;
 namespace LogCluster.WebConsole.Api;
 
 /// <summary>
-/// Queues, whichever protocol reads them. A share group has the empty virtual host. A skip and a hold are those of the queue's group.
+/// Queues, whichever protocol reads them. A share group has the empty virtual host. A skip and a pause are those of the queue's group.
 /// </summary>
 internal static class QueueApi
 {
@@ -145,7 +145,7 @@ internal static class QueueApi
         session.ChangeAsync(async admin =>
         {
             var emptying = await EmptyingAsync(admin, name, vhost, target, targetVhost);
-            // A move that ends halfway would double messages, so it goes on without its browser.
+            // A move that ends halfway would double messages, so it continues without its browser.
             var count = await emptying.ApplyAsync(await emptying.PlanAsync(), CancellationToken.None);
             return target is null ? $"Purged {name}." : $"Moved {Plural.Of(count, "message")} to {target}.";
         });
@@ -207,7 +207,7 @@ internal static class QueueApi
 }
 
 /// <summary>
-/// A queue with its verdict. The condition is that of its group, Down, Temporary, NoConsumers or DeadLetters. IsHeld is null if it cannot
+/// A queue with its status. The condition is that of its group, Down, Temporary, NoConsumers or DeadLetters. IsHeld is null if it cannot
 /// be held.
 /// </summary>
 public sealed record QueueRow(
@@ -232,7 +232,7 @@ public sealed record QueueRow(
     internal QueueInfo? Sample { get; init; }
 }
 
-/// <summary>Unless it is exact, the queue may have finished some of these messages out of order.</summary>
+/// <summary>Unless it is exact, the queue may have acknowledged some of these messages out of order.</summary>
 public sealed record MessageList(MessageRow[] Messages, bool IsExact);
 
 public sealed record MessageRow(string Topic, RecordRow Record);

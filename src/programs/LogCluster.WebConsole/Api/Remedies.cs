@@ -15,7 +15,7 @@ namespace LogCluster.WebConsole.Api;
 /// </summary>
 internal static class Remedies
 {
-    /// <summary>A finding may name thousands of partitions. The next ones get their buttons when the first are mended.</summary>
+    /// <summary>A finding may name thousands of partitions. The next ones get their buttons when the first are fixed.</summary>
     private const int ButtonsMax = 3;
 
     public static Remedy[] Of(Finding? finding) =>
@@ -83,7 +83,7 @@ internal static class Remedies
         var toEnd = new Remedy(RemedyKind.Reset, topic, Name: group, Value: "latest");
         return verdict.Condition switch
         {
-            // A queue may delete for good what a reset has passed.
+            // A queue may delete permanently what a reset has passed.
             Condition.Stuck or Condition.Crashing or Condition.TooSlow or Condition.NoMembers when worst.WaitingCount is not null =>
             [
                 records,

@@ -41,7 +41,7 @@ internal static class SettingsApi
             var now = await admin.Configs.ReadAsync(resource, key);
             return Preview.Of((await new SettingsChange(admin, resource).PlanAsync([change])).Warnings) with
             {
-                // An unedited form must not lend the rights of its user to the work of others.
+                // An unedited form must not lend the permissions of its user to the work of others.
                 IsReady = change.Value != now || !WorkTakeover.KeysOf(resource).Contains(key, StringComparer.Ordinal),
                 Changes = [new(key, Units.ShowSetting(key, now), Units.ShowSetting(key, change.Value) ?? "the default")],
             };

@@ -113,7 +113,7 @@ internal static class TopicListApi
 /// <summary>One page of the topic list. Count and rate are those of all topics that match.</summary>
 public sealed record TopicPage(TopicRow[] Rows, int Count, double? Rate);
 
-/// <summary>A topic with its records a second since the last reading, and the lag of its slowest group. Null means unknown.</summary>
+/// <summary>A topic with its records per second since the last reading, and the lag of its slowest group. Null means unknown.</summary>
 public sealed record TopicRow(
     string Name,
     bool IsInternal,

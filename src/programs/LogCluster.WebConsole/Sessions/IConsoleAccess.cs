@@ -6,7 +6,7 @@ using LogCluster.Security;
 namespace LogCluster.WebConsole.Sessions;
 
 /// <summary>
-/// Says how a console reaches the cluster for a user that has logged in. The console has no rights of its own. Thread-safe.
+/// Says how a console reaches the cluster for a user that has logged in. The console has no permissions of its own. Thread-safe.
 /// </summary>
 public interface IConsoleAccess
 {

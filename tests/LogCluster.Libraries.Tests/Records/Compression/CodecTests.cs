@@ -147,7 +147,7 @@ public class CodecTests
         Assert.Equal([1, 2, 3], back);
     }
 
-    /// <summary>liblz4 could read them, Kafka's clients cannot.</summary>
+    /// <summary>liblz4 could read them, Kafka clients cannot.</summary>
     [Fact]
     public unsafe void Lz4BlocksThatDependOnEachOtherAreRefused()
     {

@@ -32,7 +32,7 @@ internal sealed class DeliveryOrderRules(QueueHistory history)
         if (earlier.Count > 0 && !delivery.IsRedelivered)
             return "came again without the flag redelivered";
         if (IsCalm && earlier.Exists(one => one.IsFinal || (one.Outcome == Outcome.Held && one.Channel == delivery.Channel)))
-            return "came again without a requeue or a fail-over";
+            return "came again without a requeue or a failover";
         if (history.Weather == AmqpWeather.Rough && earlier.Exists(one => one.IsFinal && one.Channel.ClosedMs <= delivery.Channel.OpenedMs))
             return "returned after the channel that settled it was closed";
         if (history.ClocksAgree && delivery.Message.ConfirmedMs + delivery.Message.TtlMs + ArrivalMs < delivery.AskedMs)

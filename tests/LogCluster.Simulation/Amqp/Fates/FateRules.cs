@@ -84,7 +84,7 @@ internal sealed class FateRules(QueueHistory history)
             return "was forwarded twice";
         if (message.Deliveries.Exists(delivery => delivery.AskedMs > first.AtMs))
             return "was delivered after it had become a dead letter";
-        // After a fail-over a message can die before its acknowledgement arrives, but not after that was stored.
+        // After a failover a message can die before its acknowledgement arrives, but not after that was stored.
         var diedAfterMs = message.SentMs + (first.Reason == Expired && history.ClocksAgree ? message.TtlMs : 0);
         return message.Deliveries.Exists(one => one.Outcome == Outcome.Acknowledged && (IsCalm || one.Channel.ClosedMs < diedAfterMs))
             ? $"was acknowledged, and became a dead letter for the reason {first.Reason}"

@@ -97,7 +97,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     /// </summary>
     public void Truncate(long offset)
     {
-        // The log may go on at any offset, so only a flush of all of it closes the gap.
+        // The log may continue at any offset, so only a flush of all of it closes the gap.
         if (_bypassed is not null)
             BypassUpTo(long.MaxValue);
         journal.Add(log, offset, offset, []);

@@ -319,7 +319,7 @@ internal sealed class LogLoader
         return (endOffset, truncated);
     }
 
-    /// <summary>Above the recovery point a crash may have taken the end of a segment, whichever program wrote it.</summary>
+    /// <summary>Above the recovery point a crash may have taken the end of a segment, whichever binary wrote it.</summary>
     private bool MayHaveGapBefore(long baseOffset) =>
         baseOffset <= _options.CompactedOffset || (baseOffset <= _options.RecoveryPoint && !_gapless.Contains(baseOffset));
 

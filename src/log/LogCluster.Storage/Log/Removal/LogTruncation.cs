@@ -42,7 +42,7 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     }
 
     /// <summary>
-    /// Removes all records from the disk, and goes on at an offset up to which the bucket has the log (KIP-405). The epochs and the
+    /// Removes all records from the disk, and continues at an offset up to which the bucket has the log (KIP-405). The epochs and the
     /// producers are durable before the new segment exists, so a crash leaves either them or an empty log.
     /// </summary>
     public void StartBehindRemotePart(long logStartOffset, ReplicaStart start, long wallClockMs)

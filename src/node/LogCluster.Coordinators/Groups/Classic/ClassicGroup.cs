@@ -73,7 +73,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>True when a member joined since the delay of the initial rebalance was last extended.</summary>
     public bool MemberJoinedInitially { get; set; }
 
-    /// <summary>A hold has replaced the assignment of this generation; null if another coordinator began it.</summary>
+    /// <summary>A pause has replaced the assignment of this generation; null if another coordinator began it.</summary>
     public bool? IsEmptied { get; set; }
 
     public HostTimer? JoinTimer { get; set; }

@@ -12,7 +12,7 @@ internal static class Holds
     /// <summary>Kafka Streams needs its own data, too: version 1, no active task, and no standby task.</summary>
     private static readonly byte[] NoTasks = ConsumerProtocol.WriteAssignment([], new byte[] { 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0 });
 
-    /// <summary>Starts a rebalance if a hold has begun or ended since the last one.</summary>
+    /// <summary>Starts a rebalance if a pause has begun or ended since the last one.</summary>
     public static void Follow(ClassicGroup group, GroupDecisionBuilder decision)
     {
         if (group is not { State: ClassicGroupState.Stable, IsConsumerGroup: true })

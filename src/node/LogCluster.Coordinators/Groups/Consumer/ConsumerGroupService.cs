@@ -69,7 +69,7 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
 
     /// <summary>
     /// When librdkafka subscribes right after it has unsubscribed, it may join with only the fields that have changed. INVALID_REQUEST
-    /// would stop it for good. With a subscription the meaning is clear. Without one, the returned error makes it join again in full.
+    /// would stop it permanently. With a subscription the meaning is clear. Without one, the returned error makes it join again in full.
     /// </summary>
     private static Fault? CompleteJoin(ConsumerGroupHeartbeatRequest request)
     {

@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Groups.Modern;
 
-/// <summary>The rules behind the promises of KIP-848. As with <see cref="GroupFailpoints"/>, only the simulator replaces them.</summary>
+/// <summary>The rules behind the guarantees of KIP-848. As with <see cref="GroupFailpoints"/>, only the simulator replaces them.</summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class MemberFailpoints
 #pragma warning restore CA1852

@@ -136,7 +136,7 @@ internal static class Membership
 
     /// <summary>
     /// The error for a heartbeat that finds no group of its type. The group may have expired or been downgraded while the member was away.
-    /// Clients join again after UNKNOWN_MEMBER_ID, but stop for good after GROUP_ID_NOT_FOUND.
+    /// Clients join again after UNKNOWN_MEMBER_ID, but stop permanently after GROUP_ID_NOT_FOUND.
     /// </summary>
     public static Fault NoGroup(string groupId, Group? found, string type, int epoch)
     {

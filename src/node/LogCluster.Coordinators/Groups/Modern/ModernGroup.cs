@@ -68,8 +68,8 @@ internal abstract class ModernGroup(string id) : Group(id)
     public override void Delete(long wallClockMs) => Activity.End();
 
     /// <summary>
-    /// Changes when one of the topics is created, deleted or given more partitions, and with a hold. Kafka has another function, so a group
-    /// that moves between the two gets one more epoch.
+    /// Changes when one of the topics is created, deleted or given more partitions, and with a pause. Kafka has another function, so a
+    /// group that moves between the two gets one more epoch.
     /// </summary>
     public long HashOfTopics(MetadataImage image)
     {

@@ -35,7 +35,7 @@ internal static class Reconciliation
             var failpoints = decision.Settings.MemberFailpoints;
             if (!HasRevoked(member.Revoking))
                 return member;
-            // The target stays as it is, so each member gets its partitions back after the hold.
+            // The target stays as it is, so each member gets its partitions back after the pause.
             var target = group.IsHeldIn(decision.Image) ? [] : group.WantedBy(member, decision.Image).ToHashSet();
             var lost = member.Assigned.RemoveRange(target);
             lost = lost.RemoveRange(lost.Keys.Where(item => group.IsPassive(item) && group.OtherRolesOf(item).Any(target.Contains)));

@@ -23,7 +23,7 @@ internal sealed record CommittedOffset(
     /// </summary>
     public long RecordOffset { get; init; } = -1;
 
-    /// <summary>The members' last commit, if an operator has replaced it by this one under a hold; see <see cref="HoldFence"/>.</summary>
+    /// <summary>The members' last commit, if an operator has replaced it by this one under a pause; see <see cref="HoldFence"/>.</summary>
     public long? ReplacedUnderHold { get; init; }
 
     public static CommittedOffset From(OffsetCommitValue value, long recordOffset) =>

@@ -3,10 +3,10 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Keeps the members of a group from overwriting what an operator sets under a hold. Many applications remember their offsets in a map,
+/// Keeps the members of a group from overwriting what an operator sets under a pause. Many applications remember their offsets in a map,
 /// and commit all of it again and again, whichever partitions they own. Such a commit is stale:
 /// <code>
-/// while the hold is in effect                always: no member owns a partition
+/// while the pause is in effect                always: no member owns a partition
 /// afterwards, for an offset that was set     if the member does not own the partition
 ///     ... forwards                           if it is below that offset
 ///     ... backwards                          if it is the replaced one, until a consumer fetches the new one

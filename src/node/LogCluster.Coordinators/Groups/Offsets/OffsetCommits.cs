@@ -5,7 +5,7 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Decides OffsetCommit. A member commits in its generation. A non-member may commit offsets while the group is empty or its hold has
+/// Decides OffsetCommit. A member commits in its generation. A non-member may commit offsets while the group is empty or its pause has
 /// taken effect, and creates the group if needed. The caller has resolved both name and id of every topic.
 /// </summary>
 internal static class OffsetCommits

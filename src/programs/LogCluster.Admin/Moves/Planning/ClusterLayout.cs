@@ -1,6 +1,6 @@
 namespace LogCluster.Admin.Moves.Planning;
 
-/// <summary>The brokers of a cluster, and the replicas that they have when the moves under way are complete. Immutable.</summary>
+/// <summary>The brokers of a cluster, and the replicas that they have when the moves in progress are complete. Immutable.</summary>
 public sealed record ClusterLayout(IReadOnlyList<BrokerPlace> Brokers, IReadOnlyList<PartitionReplicas> Partitions)
 {
     /// <summary>The load of each broker, in the order of their ids, once these moves are complete.</summary>

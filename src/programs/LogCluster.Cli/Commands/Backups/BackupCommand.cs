@@ -79,7 +79,7 @@ internal static class BackupCommand
     private static async Task RefuseLossAsync(CommandContext context, long retentionMs)
     {
         var status = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!;
-        // A backup that is off does not know its oldest point.
+        // A backup that is off does not know its oldest restore point.
         if (status.BackupId.Length > 0 && retentionMs < status.RetentionMs && status.OldestMs < status.WallClockMs - retentionMs)
             throw new LogctlException(
                 $"This would delete all restore points older than {Units.ExactDuration(retentionMs)}, including the last copies of "

@@ -11,7 +11,7 @@ using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
 
-/// <summary><c>logctl backup verify</c>: reads every byte of a point from the store, and needs no cluster.</summary>
+/// <summary><c>logctl backup verify</c>: reads every byte of a restore point from the store, and needs no cluster.</summary>
 internal static class BackupVerifyCommand
 {
     public static LogctlCommand Create(CommonOptions common)

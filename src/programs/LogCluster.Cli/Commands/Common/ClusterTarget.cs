@@ -11,7 +11,9 @@ using LogCluster.Security.Tls;
 namespace LogCluster.Cli.Commands.Common;
 
 /// <summary>The cluster of a command, and how to get in.</summary>
-/// <param name="ClientFile">Properties as Kafka's tools take them with <c>--command-config</c>; null for neither TLS nor a login.</param>
+/// <param name="ClientFile">
+/// Properties as Kafka's tools take them with <c>--command-config</c>; null for neither TLS nor authentication.
+/// </param>
 internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, string? ClientFile = null)
 {
     /// <summary>Another schema registry than the cluster's own; null or empty for none.</summary>

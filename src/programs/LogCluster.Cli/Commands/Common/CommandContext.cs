@@ -133,7 +133,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             : "";
     }
 
-    /// <summary>Follows an output that lacks something for want of a right. Tells a user of RabbitMQ how to get it.</summary>
+    /// <summary>Follows an output that lacks something for want of a permission. Tells a user of RabbitMQ how to get it.</summary>
     public async Task NoteOnlyPermissionsAsync()
     {
         if (!await new ManagementClient(Cluster).HasOnlyPermissionsAsync())

@@ -134,7 +134,7 @@ internal static class Bootstrap
         var addresses = new List<PeerAddress>();
         foreach (var entry in text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
         {
-            // Kafka's clients ignore the name of a listener, as in PLAINTEXT://host:9092.
+            // Kafka clients ignore the name of a listener, as in PLAINTEXT://host:9092.
             if (TryParse(entry.Split("://")[^1]) is not { } address)
                 throw Mistake($"{source}: {entry} is not HOST:PORT.", isCommandLine);
             addresses.Add(address);

@@ -62,7 +62,7 @@ internal sealed class QueueNames(AdminClient admin)
         return [.. topics];
     }
 
-    /// <summary>The way back: the name of the queue that has this topic, or else that of the topic.</summary>
+    /// <summary>The reverse lookup: the name of the queue that has this topic, or else that of the topic.</summary>
     public async Task<string> NameOfTopicAsync(string topic) =>
         (await AllAsync()).FindAll(queue => queue.Topic == topic) is [var only] ? only.Name : topic;
 

@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
-/// <summary><c>logctl migrate check</c>. The node's own program judges the files, so its rules exist once.</summary>
+/// <summary><c>logctl migrate check</c>. The node's own binary judges the files, so its rules exist once.</summary>
 internal static class MigrateCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -35,7 +35,7 @@ internal static class MigrateCommand
 
     private static async Task<HealthCheck> CheckFileAsync(string file, CancellationToken cancellation)
     {
-        // A build from source has the two programs in different folders, which are then on the PATH.
+        // A build from source has the two binaries in different directories, which are then on the PATH.
         string[] folders = [AppContext.BaseDirectory, .. (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)];
         var program = folders.Select(folder => Path.Combine(folder, "logcluster")).FirstOrDefault(File.Exists);
         if (program is null)

@@ -31,7 +31,7 @@ internal static class ReplicaVerification
         {
             foreach (var place in places)
             {
-                // Each replica of a queue removes finished messages at its own time, as in compaction.
+                // Each replica of a queue removes acknowledged messages at its own time, as in compaction.
                 var isOfQueue = settings.GetValueOrDefault((place.Id.Topic, QueueKey), "").Length > 0;
                 var isCompacted =
                     isOfQueue || settings.GetValueOrDefault((place.Id.Topic, PolicyKey), "").Contains("compact", StringComparison.Ordinal);

@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl backlog fan-out</c>: begins a fan-out or goes on with it, follows it, and hands the group back.</summary>
+/// <summary><c>logctl backlog fan-out</c>: begins a fan-out or continues with it, follows it, and hands the group back.</summary>
 internal static class BacklogCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);

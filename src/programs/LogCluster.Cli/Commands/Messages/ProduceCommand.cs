@@ -97,7 +97,7 @@ internal static class ProduceCommand
                 }
                 catch (FormatException e)
                 {
-                    // The records before it arrive, so that the user knows where to go on.
+                    // The records before it arrive, so that the user knows where to continue.
                     await producer.FlushAsync();
                     throw new LogctlException(
                         $"{LineOf(file, number)} {e.Message}. {WrittenBefore(written)}"

@@ -136,7 +136,7 @@ internal static class PartitionsElectCommand
     }
 }
 
-/// <summary><c>logctl partitions move</c>: gives partitions other replicas, or stops a move that is under way.</summary>
+/// <summary><c>logctl partitions move</c>: gives partitions other replicas, or stops a move that is in progress.</summary>
 internal static class PartitionsMoveCommand
 {
     public static LogctlCommand Create(CommonOptions common)
@@ -243,7 +243,7 @@ internal static class PartitionsMoveCommand
         ];
 }
 
-/// <summary><c>logctl partitions moves</c>: the moves that are under way.</summary>
+/// <summary><c>logctl partitions moves</c>: the moves that are in progress.</summary>
 internal static class PartitionsMovesCommand
 {
     public static LogctlCommand Create(CommonOptions common)

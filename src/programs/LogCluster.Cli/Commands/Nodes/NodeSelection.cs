@@ -81,7 +81,7 @@ internal sealed class NodeSelection
     {
         var brokers = await admin.Nodes.DescribeBrokersAsync();
         var voters = (await admin.Cluster.TryDescribeQuorumAsync())?.Partition.CurrentVoters ?? [];
-        // A node may have stopped for good.
+        // A node may have stopped permanently.
         admin.Cluster.Gaps.Take();
         return brokers.Select(broker => broker.Info.Id.Value).Concat(voters.Select(voter => voter.ReplicaId));
     }

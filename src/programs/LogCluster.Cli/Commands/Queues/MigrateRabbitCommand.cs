@@ -7,7 +7,7 @@ using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl migrate rabbitmq</c>. It treats both ends alike, so the way back only swaps them.</summary>
+/// <summary><c>logctl migrate rabbitmq</c>. It treats both ends alike, so the rollback only swaps them.</summary>
 internal static class MigrateRabbitCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -83,7 +83,7 @@ internal static class TenantsCommand
             if (context.OnlyPreviews($"create user {tenant}, and give it all names with the prefix \"{Tenants.PrefixOf(tenant)}\""))
                 return;
             var password = source.Read(context);
-            // The password comes last: the tenant never logs in without limits, and the command can be repeated after a failure.
+            // The password comes last: the tenant never authenticates without limits, and the command can be repeated after a failure.
             await context.Admin.Acls.AddAsync(AclsOf(tenant));
             await context.Admin.Quotas.ChangeAsync(new(tenant), rates);
             await AddDefaultLimitsAsync(context.Admin, tenant, given: rates.ConvertAll(rate => rate.Key));

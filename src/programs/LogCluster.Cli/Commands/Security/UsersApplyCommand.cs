@@ -87,7 +87,7 @@ internal static class UsersApplyCommand
     }
 }
 
-/// <summary>A user as a file describes it. Without a password it logs in some other way, or keeps the one that it has.</summary>
+/// <summary>A user as a file describes it. Without a password it authenticates some other way, or keeps the one that it has.</summary>
 internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<Acl> Acls)
 {
     /// <summary>

@@ -86,7 +86,9 @@ internal static class KafkaOptions
     public static string[]? FindAction(Command command, string word) =>
         Array.Find(Actions, action => action.Command == command.Name && action.Theirs == word).Ours;
 
-    /// <summary>Whether Kafka's script runs this action at once. A script that relies on that must not go on with nothing done.</summary>
+    /// <summary>
+    /// Whether Kafka's script runs this action at once. A script that relies on that must not continue with nothing done.
+    /// </summary>
     public static bool ExecutesAtOnce(string action) => action is "--delete" or "--delete-offsets" or "--election-type";
 
     /// <summary>The accepted names, for suggestions.</summary>
