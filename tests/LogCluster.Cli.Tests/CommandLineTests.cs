@@ -9,7 +9,7 @@ public sealed class CommandLineTests
     {
         var help = (await new Logctl().RunAsync("topics create --help")).Succeeded().Output;
         Assert.Contains("Examples:\n  logctl topics create orders", help, StringComparison.Ordinal);
-        Assert.Contains("Exit codes: 0 done, 1 failed", help, StringComparison.Ordinal);
+        Assert.Contains("Exit codes: 0 success; 1 failure", help, StringComparison.Ordinal);
     }
 
     [Theory]

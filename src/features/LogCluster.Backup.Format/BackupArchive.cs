@@ -53,7 +53,7 @@ public sealed class BackupArchive(BackupRepository repository, string id)
         key.Length == 0 ? "" : Convert.ToHexString(Sign(new(new(0, 0), 0), default, key), 0, sizeof(int));
 
     /// <summary>Reads the first intact restore point among these; null if all are corrupt.</summary>
-    /// <param name="damage">Gets the end of a sentence for each point that is skipped.</param>
+    /// <param name="damage">Gets the end of a sentence for each restore point that is skipped.</param>
     /// <param name="key">Also skips the restore points that this key has not signed; null accepts all.</param>
     public async Task<StoredPoint?> ReadFirstAsync(
         IEnumerable<RestorePointName> names,

@@ -50,7 +50,7 @@ public static class Advice
                     $"{e.Message} For a user imported with a RabbitMQ password hash, add --sasl-mechanism PLAIN, "
                         + "or log in to the console once.",
                 _ when e.Error.IsDenial() && e.Message.Contains($"group {GroupSample.RedrivePrefix}", StringComparison.OrdinalIgnoreCase) =>
-                    $"{e.Message}\nA redrive stores its progress in that group, and requires read permission on it. "
+                    $"{e.Message}\nA redrive stores its progress in a consumer group, and requires read permission on it. "
                         + $"An administrator can grant it: logctl acls add USER read 'group/{GroupSample.RedrivePrefix}*'",
                 _ when e is HeldForFanOutException held =>
                     $"{e.Message} Resume the fan-out, or add --cancel: logctl backlog fan-out {SafeText.Quote(held.Group)} "

@@ -65,7 +65,7 @@ public sealed class RegistryLimitTests
             await broker.Delay(TimeSpan.FromSeconds(1));
             var (body, startedAt) = (Body("'int'").PadRight(RegistryCall.BodyBytesMax), broker.World.Now);
             var replies = await Task.WhenAll(Enumerable.Range(0, 12).Select(_ => LookUpAsync()));
-            Assert.InRange(replies.Count(reply => reply.Contains("Too many large calls", StringComparison.Ordinal)), 1, 11);
+            Assert.InRange(replies.Count(reply => reply.Contains("Too many large requests", StringComparison.Ordinal)), 1, 11);
             Assert.InRange((broker.World.Now - startedAt).TotalSeconds, 15, 30);
             Assert.Contains("40401", await LookUpAsync(), StringComparison.Ordinal);
 

@@ -142,7 +142,7 @@ public sealed partial class PageCommandsTests : IDisposable
             exitCode == 0 || (isUnderstood && !UserPages.Examples.Contains(line, StringComparer.Ordinal)),
             $"{line}: exit code {exitCode}\n{printed}"
         );
-        Assert.DoesNotContain("a defect of this program", printed, StringComparison.Ordinal);
+        Assert.DoesNotContain("failed with an internal error", printed, StringComparison.Ordinal);
     }
 
     private static List<string> CommandsOf(params string[] programs) =>

@@ -58,7 +58,7 @@ public sealed class QueueCommandTests
 
         await logctl.LinesAsync("acls add ANONYMOUS alter cluster");
         await logctl.LinesAsync("acls add alice all 'group/redrive.*'");
-        (await logctl.RunAsync("queues redrive jobs --execute")).Failed(1, "A redrive stores its progress");
+        (await logctl.RunAsync("deadletters redrive jobs --target orders --execute")).Failed(1, "A redrive stores its progress");
         await logctl.LinesAsync("acls add ANONYMOUS describe topic/jobs");
         foreach (var change in (string[])["publish jobs", "purge jobs --execute", "delete jobs --execute"])
             (await logctl.RunAsync($"queues {change}", "refused")).Failed(1, "refused for user 'ANONYMOUS'");

@@ -4,7 +4,6 @@ using LogCluster.Core;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Logging;
-using LogCluster.Server.Configuration;
 using LogCluster.Server.Metrics;
 using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging;

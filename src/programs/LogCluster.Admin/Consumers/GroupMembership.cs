@@ -46,7 +46,7 @@ internal sealed class GroupMembership(AdminClient admin, string group, IReadOnly
                     or ErrorCode.RebalanceInProgress
                     or ErrorCode.IllegalGeneration;
             if (!isRetriable || delay.IsOver)
-                throw new AdminException($"Group {group}: {error.Describe()}.");
+                throw new AdminException($"Group {group}: {error.Describe()}.") { Error = error };
             await delay.WaitAsync();
         }
     }

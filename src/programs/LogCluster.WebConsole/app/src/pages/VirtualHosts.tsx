@@ -17,7 +17,7 @@ const useResources = (kind: string) =>
 
 const useHostNames = () => useResources("vhosts").data?.data?.map((host) => host.name!) ?? [];
 
-/** Every virtual host has these exchanges, and nobody can change them. */
+/** Every virtual host has these exchanges, and no user can change them. */
 const isBuiltIn = (kind: Kind, values: Values) => kind.id === "exchanges" && values.name!.startsWith("amq.");
 
 export function VirtualHosts() {
