@@ -15,7 +15,7 @@ public sealed class AmqpNode(QueueNode service)
 {
     private const int RetryPauseMs = 500;
 
-    /// <summary>Serves a call of the management API, with the rights of its caller.</summary>
+    /// <summary>Serves a call of the management API, with the permissions of its caller.</summary>
     public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>
         await ManagementApi.ServeAsync(await service.OpenFrontendAsync(), request);
 
@@ -37,7 +37,7 @@ public sealed class AmqpNode(QueueNode service)
     }
 
     /// <summary>
-    /// Lets a user of whom only RabbitMQ's hash is known log in with SCRAM from now on, if this is its password. Throws
+    /// Lets a user of whom only RabbitMQ's hash is known authenticate with SCRAM from now on, if this is its password. Throws
     /// <see cref="IOException"/>.
     /// </summary>
     public async Task CompletePasswordAsync(Caller caller, string password)

@@ -74,7 +74,7 @@ public sealed partial class Connection : IDisposable
 
     public PeerAddress Remote => _channel.Remote;
 
-    /// <summary>The peer as its certificate or its last login names it. Its frames count in the shares of that user.</summary>
+    /// <summary>The peer as its certificate or its last authentication names it. Its frames count in the shares of that user.</summary>
     public Caller Caller
     {
         get;
@@ -158,7 +158,7 @@ public sealed partial class Connection : IDisposable
     /// <summary>Switches the framing from the next frame on. Call it from <see cref="IFrameSession.ReceiveAsync"/>.</summary>
     public void UseFraming(Framing framing) => _channel.UseFraming(framing);
 
-    /// <summary>Whether the listener has users, and none of them is logged in on this connection.</summary>
+    /// <summary>Whether the listener has users, and none of them is authenticated on this connection.</summary>
     public bool NeedsLogin => Guard is { IsAdmitted: false };
 
     internal bool IsOnNodesListener(ConnectionLimits limits) => Sessions is null && Listener == limits.NodesListener;

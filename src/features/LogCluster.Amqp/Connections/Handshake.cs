@@ -59,7 +59,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         catch (AmqpException e)
         {
             await login.SendAsync(buffer => FrameWriter.Close(buffer, channel: 0, e));
-            // A refused login has its own line in the log.
+            // A refused authentication has its own line in the log.
             throw _isThrottled || e.Code == ReplyCode.AccessRefused ? new IOException(e.Message) : new InvalidFrameException(e.ReplyText);
         }
     }
@@ -70,7 +70,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         if (!header.Span.SequenceEqual(AmqpFraming.ProtocolHeader) && !header.Span.SequenceEqual("AMQP\x01\x01\0\x09"u8))
         {
             await login.SendAsync(buffer => buffer.WriteRaw(AmqpFraming.ProtocolHeader));
-            throw new InvalidFrameException("This address speaks AMQP 0-9-1 and 1.0, but the client does not.");
+            throw new InvalidFrameException("This listener requires AMQP 0-9-1 or 1.0, but the client uses another protocol.");
         }
 
         var capabilities = Field.Of("capabilities", FieldTable.Of(Capabilities.Select(name => Field.Of(name, true))));

@@ -29,7 +29,7 @@ public sealed class RecordAnnotations
         }
     }
 
-    /// <summary>Forgets the annotations of finished records, and adds the others to a state write.</summary>
+    /// <summary>Forgets the annotations of acknowledged records, and adds the others to a state write.</summary>
     internal void Describe(DeclaredNotes notes, Func<long, bool> isUnfinished)
     {
         (SizeBytes, HasChanges) = (0, false);

@@ -84,7 +84,7 @@ public sealed class ClientLogin
             return LoginOutcome.Admitted;
         var reason = credentials is null
             ? "The AMQP client uses a mechanism that is not offered, or is malformed."
-            : "The listener has no users, so an AMQP client must log in as guest.";
+            : "The listener has no users, so an AMQP client must authenticate as guest.";
         _node.Runtime.Authentication.ReportRefusal(Connection.Listener, Connection.Remote, reason);
         return LoginOutcome.Refused;
     }

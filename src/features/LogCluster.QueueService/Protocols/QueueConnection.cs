@@ -160,14 +160,14 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     {
         Node.Report(failure);
         Session.Connection.Dispose();
-        Close(new(ReplyCode.InternalError, "the node has failed; its log says why"));
+        Close(new(ReplyCode.InternalError, "the node has failed; see its log for details"));
     }
 
     void IOpenConnection.PostFenced() =>
         Session.Strand.Post(() =>
         {
             if (Session.DependsOnNode)
-                Close(new(ReplyCode.ConnectionForced, "the cluster has taken this node for dead"));
+                Close(new(ReplyCode.ConnectionForced, "the cluster has declared this node dead"));
         });
 
     Task<SurveyResult.ConnectionFacts?> IOpenConnection.DescribeAsync()
@@ -277,7 +277,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
         if (ContentDueMs <= monotonicMs && Inbound.WaitingSinceMs == long.MaxValue)
             Close(new(ReplyCode.FrameError, "the body of a message has stopped arriving"));
         if (Session.OutboundLimiter.IsInTheWay)
-            Close(new(ReplyCode.ResourceError, "the client does not read, and others wait for the memory of its messages"));
+            Close(new(ReplyCode.ResourceError, "the client does not read its deliveries, and other clients need that memory"));
 
         // A blocked receive loop does not notice that its socket has closed.
         if (monotonicMs >= _disconnectAtMs || (_isBlocked && Session.Connection.IsAbandoned))
