@@ -108,6 +108,19 @@ public sealed class JournalBypassTests
         Assert.Equal(expectedCount, logs.Count(log => log.Journal.AcknowledgeableOffset < log.LogEndOffset));
     }
 
+    [Fact]
+    public void Very_large_batches_bypass_the_journal_for_any_number_of_logs()
+    {
+        foreach (var log in Enumerable.Range(2, 12).Select(length => _test.Log(new string('t', length))).ToList())
+        {
+            log.Config = _log.Config;
+            _test.Append(log, value: new('x', 800_000));
+        }
+
+        _test.Sync();
+        Assert.InRange(JournalBytes, 0, 1_000);
+    }
+
     private void FlushWhile(Action meanwhile)
     {
         _test.Disk.Faults.Flushing = _ =>

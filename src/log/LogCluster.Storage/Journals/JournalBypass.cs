@@ -11,6 +11,9 @@ public sealed class JournalBypass
     private const double RoundMsMax = 15;
     private const double FlushMsMin = 0.2;
 
+    /// <summary>An append of this size always bypasses the journal, where it would delay the small batches of all other logs.</summary>
+    internal const int AlwaysBytesMin = 768 << 10;
+
     private readonly Lock _lock = new();
     private HashSet<IJournaledLog> _waiting = [];
     private int _flushingCount;

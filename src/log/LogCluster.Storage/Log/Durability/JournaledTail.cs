@@ -55,7 +55,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
             else
                 _heldBack.Add((from, end, batches.ToArray()));
         }
-        else if (isLarge && journal.Bypass.HasRoom)
+        else if (isLarge && (batches.Length >= JournalBypass.AlwaysBytesMin || journal.Bypass.HasRoom))
         {
             Bypass(from, end);
         }
