@@ -74,15 +74,25 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
     {
         if (node.Image.NextOffset < queue.Record.MetadataOffset)
             return false;
+        var unmarking = Task.CompletedTask;
         if (OwnsGroup(queue))
         {
             if (await TryChangeGroupAsync(queue, GroupStep.Delete) is null)
                 return false;
-            await MarkGroupAsync(queue, id: null);
+            unmarking = MarkGroupAsync(queue, id: null);
         }
 
-        foreach (var topic in OwnTopics(queue))
-            await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = topic.Id }] });
+        // Both changes can share one flush of the metadata log.
+        try
+        {
+            foreach (var topic in OwnTopics(queue))
+                await node.Controller.DeleteTopicsAsync(new() { Topics = [new() { TopicId = topic.Id }] });
+        }
+        finally
+        {
+            await unmarking;
+        }
+
         return !OwnsGroup(queue) && OwnTopics(queue) is [];
     }
 

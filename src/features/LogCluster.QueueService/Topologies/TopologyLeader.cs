@@ -207,6 +207,9 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
                     machine.Move(queue, result.Refusal == 0 ? QueuePhase.Ready : QueuePhase.Deleting, _provisioner.TopicIdOf(queue));
                 else
                     machine.Delete(queue.Id);
+
+                // The bindings of a deleted queue share this flush.
+                machine.Sweep();
                 return result;
             });
         }
