@@ -92,10 +92,7 @@ public sealed class LargeMessageTests
         cluster.RunAmqp(1, async first =>
         {
             await first.DeclareAsync("scans");
-            var leader = cluster
-                .Image.Topics.Values.Single(topic => topic.Name.EndsWith("scans", StringComparison.Ordinal))
-                .Partitions[0]
-                .Leader.Value;
+            var leader = cluster.Image.FindTopic("scans-queue")!.Partitions[0].Leader.Value;
             var (channel, bodies) = (await cluster.OpenAmqpAsync((leader % 3) + 1), Bodies(16, 150_000));
             await channel.FillAsync("scans", bodies[0]);
             cluster.World.Links.Quality = new(DelayMsMin: 20, DelayMsMax: 20, LossPercent: 0);
