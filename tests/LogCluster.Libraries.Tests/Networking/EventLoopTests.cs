@@ -52,6 +52,19 @@ public sealed class EventLoopTests
         });
 
     [Fact]
+    public Task A_low_priority_waiter_does_not_wait_for_a_full_round_of_long_callbacks() =>
+        _network.RunOnLoopAsync(async () =>
+        {
+            var waiter = _network.GiveWayAsync();
+            for (var turn = 0; !waiter.IsCompleted; turn++)
+            {
+                Assert.True(turn < 100);
+                Thread.SpinWait(100_000);
+                await Task.Yield();
+            }
+        });
+
+    [Fact]
     public async Task Work_that_never_ends_does_not_keep_the_loop_from_its_sockets()
     {
         using var stop = new CancellationTokenSource(2 * Wait.DefaultTimeout);

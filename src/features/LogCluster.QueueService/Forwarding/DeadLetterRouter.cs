@@ -53,7 +53,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     private const int LetterBytes = 100;
 
-    private static int LettersPerTurn => Knob.Of(64);
+    private static int LettersPerTurn => Knob.Of(32);
 
     private static int LetterTurnBytes => Knob.Of(512 << 10);
 

@@ -260,6 +260,7 @@ internal sealed class QueueLeader
         await EnforceLimitsAsync();
         await FollowConsumersAsync(graceMs: ReconnectMs);
         await RespondAsync();
+        var routingAt = _node.Time.GetTimestamp();
         var dueMs = _router.IsEmpty ? _store.Drive(EndTurn) : await RunStepAsync(static leader => leader._store.Drive(leader.EndTurn));
         _router.NotifyWaiters();
         StoreWhenDue();
@@ -268,6 +269,8 @@ internal sealed class QueueLeader
         _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));
         _consumers.SendReports(_links);
         // A busy queue must not keep the thread from all others.
+        if (!_router.IsEmpty)
+            await _node.GiveWayIfSlowAsync(routingAt);
         if (_inbox.Count > 0)
             await Task.Yield();
     }
@@ -378,8 +381,11 @@ internal sealed class QueueLeader
         const int RoundsMax = 16;
         for (var round = 0; round < RoundsMax; round++)
         {
+            var startedAt = _node.Time.GetTimestamp();
             if (!await RunStepAsync(static leader => leader.IsOpen && leader._store.Drive(leader.EnforceLimits)))
                 return;
+            if (round > 0)
+                await _node.GiveWayIfSlowAsync(startedAt);
             await Task.Yield();
             await DispatchAsync();
         }

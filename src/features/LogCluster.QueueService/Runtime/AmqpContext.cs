@@ -25,6 +25,8 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     /// <summary>The client id of all AMQP clients for quota purposes.</summary>
     public const string ClientId = QueueResources.ClientId;
 
+    private static readonly TimeSpan ShortStepMax = TimeSpan.FromMicroseconds(200);
+
     private readonly Random _random = runtime.OwnRandom();
     private volatile bool _isStopped;
 
@@ -130,6 +132,14 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     private Task<TResult> OffloadAsync<TState, TResult>(TState state, Func<TState, TResult> step) =>
         runtime.Network.OffloadAsync(() => step(state));
+
+    /// <summary>
+    /// Continues at low priority after a long background step. A message needs about ten loop turns, and with an ordinary yield each of
+    /// them would wait for another such step.
+    /// </summary>
+    /// <param name="startedAt">The timestamp at which the step began.</param>
+    internal Task GiveWayIfSlowAsync(long startedAt) =>
+        Time.GetElapsedTime(startedAt) > ShortStepMax ? runtime.Network.GiveWayAsync() : Task.CompletedTask;
 
     public void Report(Exception failure)
     {

@@ -34,6 +34,11 @@ internal sealed class EventLoop : SynchronizationContext
     /// <summary>It also polls after this time, or work that keeps queueing its own next step would hold up all sockets.</summary>
     private static readonly TimeSpan PollIntervalMax = TimeSpan.FromMicroseconds(500);
 
+    /// <summary>
+    /// A low-priority waiter continues after this time. Counting only callbacks would stall it for 128 long dead-letter turns.
+    /// </summary>
+    private static readonly TimeSpan RoundMax = TimeSpan.FromMilliseconds(4);
+
     /// <summary>A callback that takes longer is slow. To validate a megabyte of gzip takes less.</summary>
     private const int CallbackMsMax = 20;
 
@@ -172,7 +177,8 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void RunCallbacks()
     {
-        var polledAt = Stopwatch.GetTimestamp();
+        var startedAt = Stopwatch.GetTimestamp();
+        var polledAt = startedAt;
         for (var i = 0; i < CallbacksPerPollMax && _queue.TryDequeue(out var next); i++)
         {
             if (Volatile.Read(ref _activeThreads) < _threadsOnCall && !_queue.IsEmpty)
@@ -181,6 +187,8 @@ internal sealed class EventLoop : SynchronizationContext
             next.Callback(next.State);
             if (_queue.IsEmpty || Stopwatch.GetElapsedTime(polledAt) < PollIntervalMax)
                 continue;
+            if (Stopwatch.GetElapsedTime(startedAt) > RoundMax)
+                break;
             TryPoll();
             polledAt = Stopwatch.GetTimestamp();
         }
