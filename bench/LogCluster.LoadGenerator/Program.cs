@@ -37,6 +37,8 @@ if (Array.IndexOf(args, "controllers") is var controllers and > 0)
     return await ControllerSuite.RunAsync(args[0], args[(controllers + 1)..]);
 if (Array.IndexOf(args, "cluster") is var cluster and > 0)
     return await ClusterSuite.RunAsync(SuiteOptions.Parse(args[..cluster]), args[(cluster + 1)..]);
+if (Array.IndexOf(args, "wide") is var wide and > 0)
+    return await WideSuite.RunAsync(args[0], args[(wide + 1)..]);
 if (Array.IndexOf(args, "gateway") is var gateway and > 0)
     return await GatewaySuite.RunAsync(args[(gateway + 1)..]);
 if (Array.IndexOf(args, "small") is var small and > 0)

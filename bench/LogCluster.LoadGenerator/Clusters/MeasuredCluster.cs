@@ -6,7 +6,7 @@ using Confluent.Kafka.Admin;
 namespace LogCluster.LoadGenerator.Clusters;
 
 /// <summary>
-/// A measured cluster: combined nodes on loopback with ids from 1, each in its own process. Every node has a replica of each topic. With
+/// A measured cluster: combined nodes on loopback with ids from 1, each in its own process. By default, every node has every topic. With
 /// three nodes, min.insync.replicas is 2. Disposing kills the nodes and deletes the data.
 /// </summary>
 internal abstract class MeasuredCluster(string name, int port, int count) : IAsyncDisposable
@@ -32,7 +32,12 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
         new AdminClientBuilder(new AdminClientConfig { BootstrapServers = Bootstrap }).SetLogHandler((_, _) => { }).Build();
 
     /// <summary>Creates topics as soon as all nodes are ready.</summary>
-    public async Task CreateAsync(IEnumerable<string> topics, int partitions, Dictionary<string, string>? configs = null)
+    public async Task CreateAsync(
+        IEnumerable<string> topics,
+        int partitions,
+        Dictionary<string, string>? configs = null,
+        int? replicationFactor = null
+    )
     {
         using var admin = Admin();
         var clock = Stopwatch.StartNew();
@@ -45,7 +50,7 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
                     {
                         Name = topic,
                         NumPartitions = partitions,
-                        ReplicationFactor = (short)count,
+                        ReplicationFactor = (short)(replicationFactor ?? count),
                         Configs = configs,
                     })
                 );
@@ -100,10 +105,11 @@ internal abstract class MeasuredCluster(string name, int port, int count) : IAsy
     public abstract ValueTask DisposeAsync();
 }
 
-/// <summary>Combined nodes of LogCluster with ids from 1, each in its own process. The log has the voters. Disposing kills them.</summary>
+/// <summary>LogCluster processes with ids from 1. The first three are also controllers. Disposing kills them.</summary>
 internal sealed class NodeCluster : MeasuredCluster
 {
     private const int ControllerPortStep = 100;
+    private const int ControllersMax = 3;
 
     private readonly string _executable;
     private readonly string[] _settings;
@@ -114,9 +120,18 @@ internal sealed class NodeCluster : MeasuredCluster
     {
         (_executable, _settings, _processes) = (executable, settings, new NodeProcess?[count]);
         var random = new Random();
-        var voters = string.Join(',', Ids.Select(id => $"{id}@127.0.0.1:{ControllerPortOf(id)}:{Core.Uuid.Random(random)}"));
+        var voters = string.Join(
+            ',',
+            Ids.Take(ControllersMax).Select(id => $"{id}@127.0.0.1:{ControllerPortOf(id)}:{Core.Uuid.Random(random)}")
+        );
         foreach (var id in Ids)
-            RunToEnd(["format", "--cluster-id", "bench", "--initial-controllers", voters, .. SettingsOf(id)]);
+            RunToEnd([
+                "format",
+                "--cluster-id",
+                "bench",
+                .. id <= ControllersMax ? ["--initial-controllers", voters] : Array.Empty<string>(),
+                .. SettingsOf(id),
+            ]);
         foreach (var id in Ids)
             Start(id);
     }
@@ -150,8 +165,12 @@ internal sealed class NodeCluster : MeasuredCluster
             "controller.quorum.bootstrap.servers="
                 + string.Join(
                     ',',
-                    Ids.Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}"))
+                    Ids.Take(ControllersMax)
+                        .Select(other => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{ControllerPortOf(other)}"))
                 ),
+            .. id > ControllersMax
+                ? ["--set", "process.roles=broker", "--set", $"listeners=PLAINTEXT://127.0.0.1:{PortOf(id)}"]
+                : Array.Empty<string>(),
             .. _settings.SelectMany(setting => new[] { "--set", setting.Replace("{id}", $"{id}", StringComparison.Ordinal) }),
         ];
 

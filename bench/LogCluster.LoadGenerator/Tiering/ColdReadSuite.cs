@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Net;
 using Confluent.Kafka;
 using LogCluster.LoadGenerator.Clusters;
 
@@ -46,8 +47,8 @@ internal static class ColdReadSuite
         await minio.DownloadAsync(segments);
         foreach (var latencyMs in (int[])[0, 30, 100])
         {
-            using var relay = new LatencyRelay(minio.Address, latencyMs);
-            var endpoint = latencyMs == 0 ? minio.Address : relay.Address;
+            using var proxy = new LatencyProxy(IPEndPoint.Parse(minio.Address), latencyMs);
+            var endpoint = latencyMs == 0 ? minio.Address : $"{proxy.Address}";
             await using var node = new LogClusterBroker(server, Port)
             {
                 Settings = [.. SettingsOf(minio, endpoint), $"log.dirs={writer.DataDirectory}"],
