@@ -2,7 +2,7 @@ using LogCluster.AmqpComparison.Running;
 
 namespace LogCluster.AmqpComparison;
 
-/// <summary>The intended differences, which docs/amqp.md lists too. Each ends its sequence, because the states then differ.</summary>
+/// <summary>The intended differences (see docs/develop/amqp.md). Each ends its sequence, because the states then differ.</summary>
 internal static class AcceptedDifferences
 {
     private static readonly (string Reason, Func<Result, bool> Applies)[] All =

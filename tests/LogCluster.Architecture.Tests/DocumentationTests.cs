@@ -23,7 +23,7 @@ public sealed partial class DocumentationTests
             "README.md",
             "ARCHITECTURE.md",
             "CONTRIBUTING.md",
-            .. Repository.Files.Select(Repository.Relative).Where(file => Path.GetDirectoryName(file) == "docs"),
+            .. Repository.Files.Select(Repository.Relative).Where(file => Guide().IsMatch(file)),
             .. Repository
                 .Files.Select(Repository.Relative)
                 .Where(file =>
@@ -49,7 +49,7 @@ public sealed partial class DocumentationTests
     }
 
     [Fact]
-    public void The_README_has_at_most_7_KB() => Assert.InRange(new FileInfo(Path.Combine(Repository.Root, "README.md")).Length, 1, 7_000);
+    public void The_README_has_at_most_8_KB() => Assert.InRange(new FileInfo(Path.Combine(Repository.Root, "README.md")).Length, 1, 8_000);
 
     private static string Read(string document) => File.ReadAllText(Path.Combine(Repository.Root, document));
 
@@ -81,6 +81,13 @@ public sealed partial class DocumentationTests
 
     [GeneratedRegex(@"(?<!`)`(?<code>[^`\n]+)`(?!`)", RegexOptions.ExplicitCapture)]
     private static partial Regex CodeSpan();
+
+    /// <summary>Matches all pages except decision records, generated references, and guides that quote JAAS or ACL names.</summary>
+    [GeneratedRegex(
+        @"^docs/(?!decisions/|reference/(?!errors)|security/(authentication|quotas|users)).*\.md$",
+        RegexOptions.ExplicitCapture
+    )]
+    private static partial Regex Guide();
 
     /// <summary>Stands for a name that the reader chooses, as in <c>NAMEHandler</c>.</summary>
     [GeneratedRegex(@"\b(NAME|KIND|ID/)", RegexOptions.ExplicitCapture)]

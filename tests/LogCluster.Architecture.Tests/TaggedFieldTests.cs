@@ -8,7 +8,7 @@ public sealed partial class TaggedFieldTests
     [Fact]
     public void The_page_lists_the_tagged_fields_of_the_schemas()
     {
-        var listed = File.ReadLines(Path.Combine(Repository.Root, "docs/tagged-fields.md"))
+        var listed = File.ReadLines(Path.Combine(Repository.Root, "docs/internals/tagged-fields.md"))
             .Select(line => line.Split('|', StringSplitOptions.TrimEntries))
             .Where(cells => cells is [_, _, _, ['1', ..], ..])
             .Select(cells => string.Join(' ', cells[1..4]));

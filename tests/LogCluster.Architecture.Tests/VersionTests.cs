@@ -13,7 +13,7 @@ public sealed partial class VersionTests
         Assert.Contains($"appVersion: \"{Version}\"", Read("helm/logcluster/Chart.yaml"), StringComparison.Ordinal);
 
     [Theory]
-    [InlineData("docs/containers.md")]
+    [InlineData("docs/getting-started/containers.md")]
     [InlineData("docs/examples/compose/one-node.yaml")]
     [InlineData("docs/examples/compose/three-nodes.yaml")]
     [InlineData("docs/examples/compose/secured.yaml")]

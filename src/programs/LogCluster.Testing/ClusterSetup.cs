@@ -124,7 +124,7 @@ internal sealed class ClusterSetup
         ) ?? throw new ArgumentException(fault);
     }
 
-    /// <summary>docs/testing.md lists these.</summary>
+    /// <summary>docs/develop/testing.md lists these.</summary>
     private IEnumerable<(string Key, int Value)> Defaults()
     {
         var (replicas, inSync) = (Math.Min(_options.NodeCount, 3), _options.NodeCount < 3 ? 1 : 2);

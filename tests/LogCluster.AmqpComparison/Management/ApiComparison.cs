@@ -18,7 +18,7 @@ internal static class ApiComparison
         "ConnectionDetails",
         "IdleSince",
         "ClusterState",
-        // The statistics that docs/amqp-management.md names as missing.
+        // The statistics that docs/develop/amqp-management.md names as missing.
         "Memory",
         "MessageBytes",
         "MessagesDetails",

@@ -52,7 +52,7 @@ public sealed class DebianPackageTests : IDisposable
 
     [Fact]
     public async Task The_configuration_for_several_machines_names_the_data_of_the_package() =>
-        Assert.Contains($"log.dirs={Data}", await File.ReadAllLinesAsync(Path.Combine(Repository.Root, "docs/install.md")));
+        Assert.Contains($"log.dirs={Data}", await File.ReadAllLinesAsync(Path.Combine(Repository.Root, "docs/getting-started/install.md")));
 
     [Fact]
     public async Task A_secure_node_needs_only_the_directories_of_the_package()

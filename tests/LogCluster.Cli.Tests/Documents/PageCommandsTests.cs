@@ -121,7 +121,7 @@ public sealed partial class PageCommandsTests : IDisposable
         var values = _directory.Write("values.yaml", string.Concat(blocks));
         // The steps of a recovery build on each other's values, so they do not render alone.
         var steps = PageStep
-            .AllOf(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/kubernetes.md")))
+            .AllOf(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/getting-started/kubernetes.md")))
             .Select(step => step.Line)
             .Where(line =>
                 line.Split(' ') is ["helm", "install" or "upgrade", ..] && !line.Contains("recoverQuorum", StringComparison.Ordinal)

@@ -8,7 +8,7 @@ namespace LogCluster.Cli.Tests.Documents;
 /// </summary>
 public sealed partial class PageOutputTests
 {
-    private const string MovePage = "docs/move-from-kafka.md";
+    private const string MovePage = "docs/migrate/from-kafka.md";
 
     public static TheoryData<string> Pages =>
         [

@@ -8,8 +8,9 @@ internal static partial class UserPages
     private static readonly string Text = string.Join(
         '\n',
         Directory
-            .GetFiles(Path.Combine(Repository.Root, "docs"), "*.md")
-            .Order(StringComparer.Ordinal)
+            .GetFiles(Path.Combine(Repository.Root, "docs"), "*.md", SearchOption.AllDirectories)
+            .Where(file => !Excluded().IsMatch(Path.GetRelativePath(Repository.Root, file)))
+            .OrderBy(file => Path.GetFileName(file), StringComparer.Ordinal)
             .Prepend(Path.Combine(Repository.Root, "README.md"))
             .Select(File.ReadAllText)
     );
@@ -35,4 +36,11 @@ internal static partial class UserPages
 
     [GeneratedRegex(@"(?<=`)(logctl|logcluster|kcat|curl|make|helm|kubectl|sudo|journalctl)\s[^`]+(?=`)", RegexOptions.ExplicitCapture)]
     private static partial Regex Mention();
+
+    /// <summary>Matches decision records, generated references, and the guides whose examples require certificates or ACLs.</summary>
+    [GeneratedRegex(
+        @"^docs/(decisions/|examples/|reference/(?!errors)|security/(authentication|authorization|migrate|quotas|users)\.md)",
+        RegexOptions.ExplicitCapture
+    )]
+    private static partial Regex Excluded();
 }

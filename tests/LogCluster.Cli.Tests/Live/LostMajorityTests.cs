@@ -2,7 +2,7 @@ using LogCluster.Cli.Tests.Support;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>What docs/troubleshooting.md says for the case that most controllers are lost permanently.</summary>
+/// <summary>What docs/operate/disaster-recovery.md says for the case that most controllers are lost permanently.</summary>
 public sealed class LostMajorityTests
 {
     [Fact]

@@ -5,7 +5,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Cli.Tests.Live;
 
-/// <summary>Adds to the commands that docs/schemas.md shows.</summary>
+/// <summary>Adds to the commands that docs/develop/schemas.md shows.</summary>
 public sealed class SchemasTests
 {
     private const string Item = """{"type":"record","name":"Item","fields":[{"name":"sku","type":"string"}]}""";

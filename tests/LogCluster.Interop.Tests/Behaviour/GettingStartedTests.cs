@@ -5,7 +5,7 @@ using Microsoft.CodeAnalysis.CSharp;
 
 namespace LogCluster.Interop.Behaviour;
 
-/// <summary>Runs the examples of docs/getting-started.md as they are printed there, each on a node of its own.</summary>
+/// <summary>Runs the examples of docs/getting-started/quickstart.md as they are printed there, each on a node of its own.</summary>
 [Trait("Category", "Smoke")]
 public sealed class GettingStartedTests
 {
@@ -34,7 +34,7 @@ public sealed class GettingStartedTests
 
     private static string Example(string language, BrokerProcess broker)
     {
-        var (text, begin) = (File.ReadAllText(Path.Combine(Repository.Root, "docs/getting-started.md")), $"```{language}\n");
+        var (text, begin) = (File.ReadAllText(Path.Combine(Repository.Root, "docs/getting-started/quickstart.md")), $"```{language}\n");
         var start = text.IndexOf(begin, StringComparison.Ordinal);
         Assert.True(start >= 0, $"the page has no example in {language}");
         start += begin.Length;

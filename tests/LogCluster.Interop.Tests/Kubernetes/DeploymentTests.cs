@@ -14,33 +14,33 @@ public sealed class DeploymentTests(ITestOutputHelper output)
         const string NodePort = "32400";
         const string Retention = "kubectl exec mine-0 -- logctl config describe broker/0";
         await using var shell = await OperatorShell.OpenAsync("shop");
-        await FollowAsync("Install it");
+        await FollowAsync("Install the Helm chart");
         await shell.RunAsync("kubectl exec mine-0 -- logctl topics create orders --partitions 5");
         await shell.ProduceAsync("kept");
 
-        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/kubernetes.md"));
+        var page = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "docs/getting-started/kubernetes.md"));
         // The release that other tests share has the port of the page.
         await shell.WriteAsync(
             "values.yaml",
             page.Split("```yaml\n")[1].Split("```")[0].Replace("32100", NodePort, StringComparison.Ordinal)
         );
-        await FollowAsync("Expose it");
+        await FollowAsync("Expose the cluster to external clients");
         Assert.Equal("kept", await shell.RunAsync($"kcat -b {KubernetesCluster.NodeAddress}:{NodePort} -C -t orders -e -q"));
 
-        await FollowAsync("Change or upgrade it");
+        await FollowAsync("Upgrade or reconfigure");
         Assert.Matches("log.retention.hours +3 days", await shell.RunAsync(Retention));
         await FollowAsync("Roll back");
         Assert.DoesNotMatch("log.retention.hours +3 days", await shell.RunAsync(Retention));
 
-        await FollowAsync("Scale");
+        await FollowAsync("Scale up or down");
         Assert.Equal("kept", await shell.ConsumeAsync("mine-4"));
-        await FollowAsync("Remove it");
+        await FollowAsync("Uninstall");
         Assert.Empty(await shell.RunAsync("kubectl get statefulset,pvc -o name"));
 
         async Task FollowAsync(string heading)
         {
             var clock = Stopwatch.StartNew();
-            await shell.FollowAsync("kubernetes.md", heading);
+            await shell.FollowAsync(OperatorShell.KubernetesPage, heading);
             output.WriteLine($"{heading}: {clock.Elapsed.TotalSeconds:F0} s");
         }
     }
@@ -68,7 +68,7 @@ public sealed class DeploymentTests(ITestOutputHelper output)
         async Task<string> ApplyAsync(string values, bool isFirst = false)
         {
             await shell.WriteAsync("values.yaml", values);
-            return await shell.FollowAsync("kubernetes.md", "Deploy from Git", compares: isFirst);
+            return await shell.FollowAsync(OperatorShell.KubernetesPage, "GitOps with Argo CD or kustomize", compares: isFirst);
         }
     }
 

@@ -13,27 +13,27 @@ public sealed class MaintenanceTests
         await using var shell = await OperatorShell.OpenAsync("saved");
         await shell.RunAsync("helm install mine helm/logcluster --wait --set 'topics[0].name=orders'");
         await shell.ProduceAsync("saved");
-        await shell.FollowAsync("kubernetes.md", "Stop it");
+        await shell.FollowAsync(OperatorShell.KubernetesPage, "Stop the cluster");
         Assert.Contains(
             "cannot shrink",
             await shell.RunAsync("! helm upgrade mine helm/logcluster --set replicas=1 2>&1"),
             StringComparison.Ordinal
         );
-        await shell.FollowAsync("disk-copies.md", "Back up on Kubernetes");
+        await shell.FollowAsync(OperatorShell.SnapshotsPage, "Back up on Kubernetes");
         Assert.Equal("saved", await shell.ConsumeAsync());
         await shell.RunAsync("kubectl exec mine-0 -- logctl topics delete orders --execute");
 
-        await shell.FollowAsync("kubernetes.md", "Stop it");
+        await shell.FollowAsync(OperatorShell.KubernetesPage, "Stop the cluster");
         await shell.RunAsync("mv mine-2.tar.gz whole; head -c 100 whole >mine-2.tar.gz");
-        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => shell.FollowAsync("disk-copies.md", "Restore on Kubernetes"));
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => shell.FollowAsync(OperatorShell.SnapshotsPage, "Restore on Kubernetes"));
         Assert.Contains("mine-2.tar.gz: unexpected end of file", refusal.Message, StringComparison.Ordinal);
         await shell.RunAsync("kubectl exec mine-shell-2 -- test -s /var/lib/logcluster/data/meta.properties; mv whole mine-2.tar.gz");
-        await shell.FollowAsync("disk-copies.md", "Restore on Kubernetes");
+        await shell.FollowAsync(OperatorShell.SnapshotsPage, "Restore on Kubernetes");
         await shell.ProduceAsync("original");
 
-        await shell.FollowAsync("disk-copies.md", "Restore into another namespace");
-        await shell.FollowAsync("kubernetes.md", "Stop it");
-        await shell.FollowAsync("disk-copies.md", "Restore on Kubernetes");
+        await shell.FollowAsync(OperatorShell.SnapshotsPage, "Restore into another namespace");
+        await shell.FollowAsync(OperatorShell.KubernetesPage, "Stop the cluster");
+        await shell.FollowAsync(OperatorShell.SnapshotsPage, "Restore on Kubernetes");
         await shell.ProduceAsync("copy");
         Assert.Equal(("saved\noriginal", "saved\ncopy"), (await shell.ConsumeAsync("-n saved mine-0"), await shell.ConsumeAsync()));
     }
@@ -64,14 +64,14 @@ public sealed class MaintenanceTests
         await shell.RunAsync("until kubectl get pvc data-mine-{0,1,2} && kubectl exec mine-0 -- logctl --version; do sleep 1; done");
         await shell.RunAsync("! kubectl exec mine-3 -- logctl topics create impossible --timeout 5");
 
-        var printed = await shell.FollowAsync("kubernetes.md", "Recover a lost quorum");
+        var printed = await shell.FollowAsync(OperatorShell.KubernetesPage, "Recover a lost quorum");
         Assert.Contains("Node 4 has the metadata up to offset", printed, StringComparison.Ordinal);
         await shell.VotersAsync(5);
         await shell.RunAsync("kubectl exec mine-0 -- logctl topics create possible");
         await shell.ProduceAsync("after");
         Assert.Equal("before\nafter", await shell.ConsumeAsync());
 
-        await shell.FollowAsync("kubernetes.md", "Collect a debug bundle");
+        await shell.FollowAsync(OperatorShell.KubernetesPage, "Collect a debug bundle");
         Assert.Contains("nodes/4/log.txt", await shell.RunAsync("tar tzf bundle.tar.gz"), StringComparison.Ordinal);
     }
 

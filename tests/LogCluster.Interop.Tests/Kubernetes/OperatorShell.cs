@@ -6,6 +6,9 @@ namespace LogCluster.Interop.Kubernetes;
 /// </summary>
 internal sealed class OperatorShell : IAsyncDisposable
 {
+    public const string KubernetesPage = "getting-started/kubernetes.md";
+    public const string SnapshotsPage = "operate/disk-snapshots.md";
+
     private const string ImageOfPages = "image.repository=REGISTRY/logcluster,image.tag=VERSION";
 
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-operator-").FullName;

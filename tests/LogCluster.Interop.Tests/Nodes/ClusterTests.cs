@@ -30,7 +30,7 @@ public sealed class ClusterTests
         await load.VerifyAsync();
     }
 
-    /// <summary>As docs/install.md describes it for several machines: each node has a configuration, and none is formatted.</summary>
+    /// <summary>Follows docs/getting-started/install.md: each node has a configuration, and none is formatted.</summary>
     [Fact]
     public async Task New_nodes_create_a_cluster_by_themselves()
     {

@@ -34,7 +34,7 @@ public sealed class ShareGroupTests
     {
         await using var node = await BrokerProcess.StartAsync();
         foreach (
-            var line in File.ReadLines(Path.Combine(Repository.Root, "docs/queues.md"))
+            var line in File.ReadLines(Path.Combine(Repository.Root, "docs/develop/queues.md"))
                 .Where(line => line.Split(' ') is ["$", "logctl", "topics" or "config", ..])
         )
             await QuorumText.Logctl(node.Bootstrap, line.Split(' ')[2..]).RunAsync();

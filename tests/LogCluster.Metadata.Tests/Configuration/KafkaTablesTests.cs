@@ -10,7 +10,7 @@ public sealed class KafkaTablesTests
     /// <summary>The keys in the table "Defaults that differ" of the compatibility page, which gives a reason for each.</summary>
     private static readonly string[] OwnDefaults =
     [
-        .. File.ReadLines(Path.Combine(GoldenFiles.RepositoryRoot(), "docs", "compatibility.md"))
+        .. File.ReadLines(Path.Combine(GoldenFiles.RepositoryRoot(), "docs/migrate/compatibility.md"))
             .SkipWhile(line => line != "## Defaults that differ")
             .Skip(1)
             .TakeWhile(line => !line.StartsWith('#'))

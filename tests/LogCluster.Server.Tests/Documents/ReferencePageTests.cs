@@ -114,7 +114,8 @@ public sealed class ReferencePageTests
             # Log events
 
             Each line names its area and its event, as in `[node 1001]`. An id never changes its meaning, so alerts may rely on it.
-            In the JSON format each name in braces is a field, and Duration is in milliseconds. [Monitor](../monitor.md#logs) shows how to
+            In the JSON format each name in braces is a field, and Duration is in milliseconds.
+            [Monitor](../operate/monitor.md#logging-log-level-and-json-format) shows how to
             choose the format and the levels.
             """;
         ReferencePage.Check(
@@ -163,7 +164,7 @@ public sealed class ReferencePageTests
         const string Introduction = """
             # Metrics
 
-            [Monitor](../monitor.md) shows how to collect them. A name for Prometheus has the unit, if that is seconds or bytes.
+            [Monitor](../operate/monitor.md) shows how to collect them. A name for Prometheus has the unit, if that is seconds or bytes.
             Every node reports the brokers and the offline partitions of the cluster: take the maximum. Only a leader reports the replicas
             of its partitions: take the sum.
             """;

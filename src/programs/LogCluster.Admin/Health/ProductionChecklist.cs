@@ -88,7 +88,7 @@ public static class ProductionChecklist
         host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
 }
 
-/// <summary>The points of docs/production-checklist.md, in its order.</summary>
+/// <summary>The points of docs/operate/production-checklist.md, in its order.</summary>
 public enum ChecklistItem
 {
     Health,

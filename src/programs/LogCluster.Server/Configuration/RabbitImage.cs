@@ -84,7 +84,8 @@ internal sealed partial class RabbitImage
         var translatesSecurity = IsImage && !Array.Exists(SecurityKeys, IsGiven) && !IsGiven(ListenersKey);
         if (_unserved.Find(Protects) is { } protection)
             throw new BrokerConfigurationException(
-                $"The security setting {protection.Origin} is not supported with this value. Remove it, and see docs/containers.md."
+                $"The security setting {protection.Origin} is not supported with this value. "
+                    + "Remove it, and see docs/getting-started/containers.md."
             );
         if (!translatesSecurity && listeners.SecuritySetting is { } overridden)
             throw new BrokerConfigurationException(
