@@ -38,7 +38,7 @@ public sealed class OwnersTests
         await logctl.LinesAsync("acls add alice all topic/secret-out");
         await UntilHealthSaysAsync(
             "no longer has a required permission: User:ANONYMOUS may not write topic/secret-out",
-            "target secret-out receives nothing"
+            "target secret-out gets nothing"
         );
 
         using var http = new HttpClient { BaseAddress = new Uri($"http://{address}") };

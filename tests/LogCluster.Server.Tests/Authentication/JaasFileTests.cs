@@ -49,7 +49,7 @@ public sealed class JaasFileTests : IDisposable
     [InlineData($"KafkaServer {{ {Plain} user_a=hush }};", "must have the form")]
     [InlineData($"KafkaServer {{ {Plain} hush; }};", "must have the form")]
     [InlineData($"KafkaServer {{ {Plain} user_a=\"${{hush}}\"; }};", "a Java system property")]
-    [InlineData("KafkaServer { com.example.Ldap required password=hush; };", "names com.example.Ldap")]
+    [InlineData("KafkaServer { com.example.Ldap required password=hush; };", "specifies com.example.Ldap")]
     [InlineData("", "PLAIN has no users")]
     public void A_bad_file_gets_a_sentence_without_its_secrets(string text, string sentence)
     {

@@ -11,10 +11,10 @@ public sealed class RefusedSettingsTests
     private const string OAuth = "sasl.enabled.mechanisms=OAUTHBEARER";
 
     [Theory]
-    [InlineData("names GSSAPI, which is not supported", Sasl)]
+    [InlineData("specifies GSSAPI, which is not supported", Sasl)]
     [InlineData("PLAIN has no users", Sasl, Plain)]
     [InlineData("must have the form", Sasl, Plain, GuardedListener.Jaas + " user_a=\"hush;")]
-    [InlineData("names com.example.Ldap", Sasl, Plain, "sasl.jaas.config=com.example.Ldap required password=hush;")]
+    [InlineData("specifies com.example.Ldap", Sasl, Plain, "sasl.jaas.config=com.example.Ldap required password=hush;")]
     [InlineData(
         "is a.B, but LogCluster cannot run Java",
         Sasl,
@@ -31,7 +31,7 @@ public sealed class RefusedSettingsTests
     [InlineData("Use listener.name.sasl_ssl.ssl", "listeners=SASL_SSL://:1", "listener.name.sasl.ssl.ssl.client.auth=required")]
     [InlineData("Use listener.name.ssl.ssl", "listeners=SSL://:1", "listener.name.SSL.ssl.client.auth=required")]
     [InlineData("two protocols", "listeners=A://:1", "listener.security.protocol.map=A:SSL,a:PLAINTEXT")]
-    [InlineData("names com.example.Ldap", Sasl, OAuth, "sasl.jaas.config=com.example.Ldap required;")]
+    [InlineData("specifies com.example.Ldap", Sasl, OAuth, "sasl.jaas.config=com.example.Ldap required;")]
     [InlineData("has oauth.custom.claim.check", Sasl, OAuth, GuardedListener.Jaas + " oauth.custom.claim.check=hush;")]
     [InlineData("has unsecuredValidatorRequiredScope", Sasl, OAuth, GuardedListener.Jaas + " unsecuredValidatorRequiredScope=hush;")]
     [InlineData("has no suite for", "listeners=SSL://:1", "ssl.enabled.protocols=TLSv1.2", "ssl.cipher.suites=TLS_AES_256_GCM_SHA384")]

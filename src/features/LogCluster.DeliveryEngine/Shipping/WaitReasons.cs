@@ -9,7 +9,7 @@ public static class WaitReasons
     public static WaitReason Unroutable { get; } =
         new(WaitCode.Unroutable, "messages match no binding, and there is neither an alternate topic nor a dead-letter topic");
     public static WaitReason Undecided { get; } =
-        new(WaitCode.Undecided, "prepared messages have exhausted their check-backs, and there is no dead-letter topic");
+        new(WaitCode.Undecided, "prepared messages have had all their check-backs, and there is no dead-letter topic");
     public static WaitReason DiskFull { get; } =
         new(WaitCode.DiskFull, "its disk is full; a lower retention.ms frees the space of delivered messages");
     public static WaitReason CronsDenied { get; } =
@@ -19,18 +19,18 @@ public static class WaitReasons
         new(WaitCode.PermissionDenied, $"its source is not read, because its owner {denial}");
 
     public static WaitReason DeadLettersDenied(string? denial) =>
-        new(WaitCode.PermissionDenied, $"the owner of its dead-letter route no longer has a required permission: {denial}");
+        new(WaitCode.PermissionDenied, $"its dead letters have lost a right: {denial}");
 
     // The remaining reasons concern a topic. Complete them with ForTarget or ForDeadLetterTopic.
     public static WaitReason Missing { get; } = new(WaitCode.TopicMissing, "does not exist");
-    public static WaitReason TooLarge { get; } = new(WaitCode.RecordTooLarge, "requires a larger max.message.bytes");
-    public static WaitReason Keyless { get; } = new(WaitCode.RecordRejected, "is compacted, and rejects records without a key");
+    public static WaitReason TooLarge { get; } = new(WaitCode.RecordTooLarge, "needs a larger max.message.bytes");
+    public static WaitReason Keyless { get; } = new(WaitCode.RecordRejected, "is compacted, and takes no record without a key");
     public static WaitReason NotEnabled { get; } = new(WaitCode.DeadLettersDisabled, "needs errors.deadletterqueue.group.enable=true");
     public static WaitReason OwnSource { get; } = new(WaitCode.InvalidDeadLetterTopic, "is the topic that it reads");
 
     public static WaitReason WrongPrefix(string prefix) => new(WaitCode.InvalidDeadLetterTopic, $"does not begin with {prefix}");
 
-    public static WaitReason RefusesRecord(string fault) => new(WaitCode.RecordRejected, $"rejects a record: {fault}");
+    public static WaitReason RefusesRecord(string fault) => new(WaitCode.RecordRejected, $"refuses a record: {fault}");
 
-    public static WaitReason TargetDenied(string denial) => new(WaitCode.PermissionDenied, $"receives nothing, because its owner {denial}");
+    public static WaitReason TargetDenied(string denial) => new(WaitCode.PermissionDenied, $"gets nothing, because its owner {denial}");
 }

@@ -12,7 +12,7 @@ internal static class LegacyFields
     private static readonly (string Phrase, WaitCode Code)[] WaitPhrases =
     [
         ("does not exist", WaitCode.TopicMissing),
-        ("requires a larger max.message.bytes", WaitCode.RecordTooLarge),
+        ("needs a larger max.message.bytes", WaitCode.RecordTooLarge),
         ("is compacted, and takes no record without a key", WaitCode.RecordRejected),
         ("refuses a record", WaitCode.RecordRejected),
         ("needs errors.deadletterqueue.group.enable=true", WaitCode.DeadLettersDisabled),
