@@ -3,13 +3,13 @@
 # The number of nodes. Each is a broker, and the first five are controllers, too.
 replicas: 3
 
-# The name of all objects, and their label app.kubernetes.io/instance; empty for that of the release, or RELEASE-CHART in a subchart. It cannot change later.
+# The name and app.kubernetes.io/instance label of all objects. Defaults to the release name, or RELEASE-CHART in a subchart. It cannot change later.
 fullnameOverride: ""
 
-# Accepts a release name that the chart shortens, to 40 letters or to 24 in a subchart. Only for a cluster that exists: releases that begin alike would share volumes.
+# Accepts a release name that the chart truncates to 40 characters, or 24 in a subchart. Use it only for an existing cluster: releases with the same prefix would share volumes.
 allowShortenedName: false
 
-# Whether jobs are hooks of helm: true, false, or auto for true if helm sees the cluster. So "helm template", kustomize and Argo CD get plain jobs.
+# Whether jobs run as Helm hooks: true, false, or auto to use hooks if Helm can reach the cluster. With auto, "helm template", kustomize and Argo CD get plain jobs.
 hooks: auto
 
 # Stops all nodes, and keeps everything else.
@@ -21,39 +21,39 @@ shellImage: ""
 recoverQuorum: {}
 
 controllers:
-  # With 3 or 5, these nodes are the controllers, and the others are only brokers. It cannot change between 0 and more later.
+  # The number of dedicated controllers, 3 or 5; other nodes are then brokers only. It cannot change from or to 0 later.
   replicas: 0
-  # The volume of each such controller.
+  # The volume size of each dedicated controller.
   size: 5Gi
-  # Requests and limits of each such controller.
+  # Resource requests and limits of each dedicated controller.
   resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
 
 image:
-  # Where your registry has the image that "make image" writes.
+  # The repository to which you pushed the image from "make image".
   repository: logcluster
-  # The version; empty for that of the chart.
+  # The image tag. Defaults to the chart's application version.
   tag: ""
   # Pins the image, as sha256:...; the tag is then only a note.
   digest: ""
-  # When the image is pulled.
+  # The image pull policy.
   pullPolicy: IfNotPresent
   # Names of secrets for a private registry.
   pullSecrets: []
 
-# The ways in, as a list. Each has a name, a port and a type: internal, nodePort, loadBalancer or ingress. It may have gateway: true for one address, tls: true, and an authentication: scram, certificate or oauth. See "Listeners" and "Security" below.
+# The client listeners. Each has a name, a port and a type: internal, nodePort, loadBalancer or ingress. Optional fields are gateway: true for a single address, tls: true, and authentication: scram, certificate or oauth. See "Listeners" and "Security" below.
 listeners:
   - {name: internal, port: 9092, type: internal}
 
 portForward:
-  # The port of a gateway on each pod's loopback, for kubectl port-forward. It has the TLS and the logins of the first internal listener. 0 turns it off. So does an image.tag of 0.9, which has no gateway.
+  # The port of each pod's loopback gateway, for kubectl port-forward. It uses the TLS and authentication of the first internal listener. It is disabled by 0, or by an image.tag of 0.9.
   port: 9192
 
 security:
-  # plain, or tls for mutual TLS between the nodes. A cluster that runs gets there in three upgrades: tlsOffered, tlsPreferred, tls.
+  # plain, or tls for mTLS between nodes. Switch a running cluster in three upgrades: tlsOffered, tlsPreferred, tls.
   betweenNodes: plain
-  # Allows only what an ACL allows.
+  # Enables authorization, which denies everything that no ACL allows.
   acls: false
-  # Principals that may do everything, such as User:admin. The nodes always may.
+  # Superuser principals, such as User:admin. Nodes are always superusers.
   superUsers: []
 
 tls:
@@ -83,13 +83,13 @@ persistence:
   enabled: true
   # Your own claim, for a single node. Several nodes use the claims data-RELEASE-0, data-RELEASE-1, ... if you create them first.
   existingClaim: ""
-  # The volume of each node. "helm upgrade" with another size says how to change it.
+  # The volume size of each node. "helm upgrade" with another size prints instructions for resizing.
   size: 10Gi
   # The storage class; empty for the default of the cluster.
   storageClass: ""
-  # Installs beside the volumes of a release that no longer exists. Its data would not be used.
+  # Allows installation despite leftover volumes of a removed release, whose data is not used.
   ignoreFormerRelease: false
-  # The volumes are copies from another namespace or release, and become a cluster of their own. Without this their nodes refuse to start.
+  # Starts volumes copied from another namespace or release as an independent cluster. Otherwise their nodes refuse to start.
   restoreBackup: false
 
 bucket:
@@ -99,33 +99,33 @@ bucket:
   secret: ""
 
 backup:
-  # Where the continuous backup goes: s3://BUCKET/PREFIX, with the options and the credentials of bucket. Empty for no backup.
+  # The backup repository: s3://BUCKET/PREFIX, with the same options and credentials as bucket. Empty disables backups.
   url: ""
-  # The backup is at most so many minutes behind.
+  # The maximum backup lag (RPO), in minutes.
   lagMinutes: 5
-  # You can go back so many days.
+  # The backup retention, in days.
   keepDays: 7
   # Topic name patterns to back up, with * and ?. Empty for all topics.
   include: []
   # Topic name patterns to omit from the backup.
   exclude: []
-  # The name of a Secret whose entry key encrypts the credentials of users. Without it the backup lacks them. Keep a copy outside the cluster.
+  # The name of a Secret whose entry key encrypts user credentials, which are otherwise not backed up. Keep a copy outside the cluster.
   keySecret: ""
 
 # Requests and limits of each node. A node adapts its buffers to its memory limit.
 resources: {requests: {cpu: 250m, memory: 256Mi}, limits: {memory: 1Gi}}
 
 topologySpread:
-  # The label of the machines by which nodes are spread. The zone or region becomes broker.rack, so the replicas of a partition are in different ones. This needs Kubernetes 1.35.
+  # The topology label across which pods are spread. The zone or region becomes broker.rack, which spreads each partition's replicas. This requires Kubernetes 1.35.
   key: topology.kubernetes.io/zone
-  # ScheduleAnyway, or DoNotSchedule to rather wait than have two nodes in one zone.
+  # ScheduleAnyway, or DoNotSchedule to keep a pod pending instead of placing two in one zone.
   whenUnsatisfiable: ScheduleAnyway
 
 podDisruptionBudget:
   # Lets Kubernetes evict one node at a time.
   enabled: true
 
-# Seconds that a node has to stop. It waits until the others can do without it, and keeps the last 60, or half of them, to hand over leadership.
+# The shutdown timeout in seconds. A node waits until it is safe to stop, but reserves the last 60 seconds, or half of the timeout, to transfer leadership.
 terminationGracePeriodSeconds: 660
 
 metrics:
@@ -143,7 +143,7 @@ metrics:
 console:
   # Serves the web console in each broker's pod, on port 9292. It is reached through kubectl port-forward.
   enabled: false
-  # Also exposes it as the Service NAME-console of this type: ClusterIP, NodePort or LoadBalancer. Without logins, all who reach it are admins.
+  # Exposes the console as the Service NAME-console of this type: ClusterIP, NodePort or LoadBalancer. Without authentication, every visitor has full access.
   service: ""
   # Serves HTTPS with the certificate of the nodes: true, false, or auto for true if the console has a Service and the nodes have a certificate.
   tls: auto
@@ -151,11 +151,11 @@ console:
   hosts: []
   # The name of the cluster on each page. Empty for the start of its id.
   name: ""
-  # Refuses every change, whatever rights its user has.
+  # Rejects all changes, regardless of the user's permissions.
   readOnly: false
-  # The URL of an OpenID Connect provider at which users log in. If any listener has logins, one needs the authentication oauth.
+  # The OpenID Connect issuer URL for SSO. If any listener requires authentication, one must use oauth.
   oidcIssuer: ""
-  # The name of the console at that provider.
+  # The console's OpenID Connect client id.
   oidcClientId: logcluster
   # The name of a Secret whose key clientSecret has the secret of that client. Empty for a public client.
   oidcSecret: ""
@@ -169,7 +169,7 @@ amqp:
   service: ClusterIP
 
 schemaRegistry:
-  # Serves the schema registry at the Service NAME-schemas, on port 8081. It asks for a login if any listener does.
+  # Serves the schema registry at the Service NAME-schemas, on port 8081. It requires authentication if any listener does.
   enabled: false
   # Serves it over HTTPS, with the certificate of the nodes.
   tls: false
@@ -181,7 +181,7 @@ networkPolicy:
   from: []
 
 serviceAccount:
-  # Creates an account. No pod calls the API of Kubernetes, so it gets neither rights nor a token.
+  # Creates a service account. No pod calls the Kubernetes API, so the account has no permissions or token.
   create: false
   # The account of the pods; empty for RELEASE if it is created, otherwise for default.
   # If the chart creates the account, the jobs that run before an install, upgrade or rollback use the account default.
@@ -189,9 +189,9 @@ serviceAccount:
   # Annotations of the created account, such as eks.amazonaws.com/role-arn for the bucket.
   annotations: {}
 
-# Restarts a node that hangs. Your fields are merged with these, and null removes the probe.
+# The liveness probe, which restarts a hung node. Your fields are merged with these, and null removes the probe.
 livenessProbe: {httpGet: {path: /health/live, port: http}, failureThreshold: 6}
-# Says when a node gets clients, and when the next one may restart.
+# The readiness probe, which determines when a node receives clients and when the next node may restart.
 readinessProbe: {httpGet: {path: /health/ready, port: http}, periodSeconds: 2, failureThreshold: 2}
 # A probe that must succeed before the other two begin.
 startupProbe: {}
@@ -220,5 +220,5 @@ env: []
 envFrom: []
 # More volumes, as in a pod. The jobs get them and the variables, too. So with hooks, their sources must exist before the installation.
 extraVolumes: []
-# Where the containers have those volumes.
+# Mount points for the additional volumes.
 extraVolumeMounts: []
