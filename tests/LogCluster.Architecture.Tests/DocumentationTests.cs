@@ -49,7 +49,7 @@ public sealed partial class DocumentationTests
     }
 
     [Fact]
-    public void The_README_has_at_most_8_KB() => Assert.InRange(new FileInfo(Path.Combine(Repository.Root, "README.md")).Length, 1, 8_000);
+    public void The_README_has_at_most_7_KB() => Assert.InRange(new FileInfo(Path.Combine(Repository.Root, "README.md")).Length, 1, 7_000);
 
     private static string Read(string document) => File.ReadAllText(Path.Combine(Repository.Root, document));
 
