@@ -42,7 +42,8 @@ do
         // The files of a secured scenario have a key that Kafka does not know, and Kafka has neither AMQP nor code for S3.
         foreach (
             var product in products.Where(product =>
-                product is OwnProduct || scenario is not ({ IsSecured: true } or Amqp or Tiered or Gateway or LoopDevices)
+                product is OwnProduct
+                || scenario is not ({ IsSecured: true } or LogCluster.Chaos.Scenarios.Amqp or Tiered or Gateway or LoopDevices)
             )
         )
         {

@@ -6,7 +6,7 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.LoadGenerator.Rabbits;
 
 /// <summary>
-/// The AMQP 1.0 counterpart of <see cref="AmqpSocket"/>: one link, for loads at which a stock client would cost more than the broker. It
+/// The AMQP 1.0 counterpart of <c>AmqpSocket</c>: one link, for loads at which a stock client would cost more than the broker. It
 /// handles only messages of one frame. Not thread-safe, except for its counts.
 /// </summary>
 internal sealed class Amqp10Socket : IDisposable

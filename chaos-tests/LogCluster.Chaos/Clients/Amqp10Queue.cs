@@ -1,6 +1,5 @@
 using Amqp;
 using Amqp.Framing;
-using LogCluster.Chaos.Histories;
 using LogCluster.Chaos.Nodes;
 
 namespace LogCluster.Chaos.Clients;

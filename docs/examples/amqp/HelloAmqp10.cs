@@ -9,7 +9,7 @@ internal static class HelloAmqp10
     {
         var connection = await Connection.Factory.CreateAsync(new Address(url));
         var session = new Session(connection);
-        using var order = new Message("tea");
+        using var order = new Amqp.Message("tea");
         await new SenderLink(session, "shop", "orders").SendAsync(order); // Completes when the message is durable.
 
         var receiver = new ReceiverLink(session, "warehouse", "orders");

@@ -1,7 +1,5 @@
-using LogCluster.Amqp.Connections;
 using LogCluster.Amqp.Management;
 using LogCluster.Core.Security;
-using LogCluster.Networking;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol.Amqp;

@@ -115,7 +115,7 @@ internal sealed class Amqp10CodecFuzzer(Random random, FrameSource source)
         ];
         return (depth == 0 ? 0 : random.Next(5)) switch
         {
-            1 => new List { ValueOf(depth - 1), ValueOf(depth - 1) },
+            1 => new List { ValueOf(depth - 1), ValueOf(depth - 1), true },
             2 => new Map { [Text()] = ValueOf(depth - 1), [number] = new List() },
             3 => number > 0 ? new[] { number, 1 } : new[] { Text(), Text() },
             _ => simple[random.Next(simple.Length)],

@@ -4,7 +4,7 @@ using Amqp.Framing;
 using Amqp.Types;
 using Confluent.Kafka;
 
-namespace LogCluster.Interop.Tests.Amqp;
+namespace LogCluster.Interop.Amqp;
 
 /// <summary>Stock AMQP 1.0 clients, beside AMQP 0-9-1 and Kafka clients.</summary>
 public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixture>
@@ -169,6 +169,20 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
         Assert.Equal((12, "refill"), (((Map)again.Body)["boxes"], again.Properties.Subject));
         await session.Connection.CloseAsync();
     }
+
+    [Fact]
+    public Task A_RabbitMQ_client_fails_to_connect_to_a_missing_virtual_host() =>
+        Assert.ThrowsAnyAsync<Exception>(() =>
+            Connection.Factory.CreateAsync(
+                new(node.Uri),
+                new Open
+                {
+                    ContainerId = "shop",
+                    HostName = "vhost:missing",
+                    Properties = new() { [new Symbol("connection_name")] = "shop" },
+                }
+            )
+        );
 
     private Tool Logctl(string command) => new(Executables.Logctl, ["-b", node.Bootstrap, .. command.Split(' ')]);
 

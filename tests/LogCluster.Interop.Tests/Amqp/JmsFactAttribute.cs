@@ -1,4 +1,4 @@
-namespace LogCluster.Interop.Tests.Amqp;
+namespace LogCluster.Interop.Amqp;
 
 /// <summary>A test that requires Qpid JMS, from JMS_CLASSPATH or as Maven has downloaded it.</summary>
 internal sealed class JmsFactAttribute : FactAttribute

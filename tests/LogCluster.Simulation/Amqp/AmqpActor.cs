@@ -30,6 +30,15 @@ internal abstract class AmqpActor(ClusterWorkload workload, string name) : Retry
             await work(await client.OpenAsync(new(HeartbeatSeconds: 10)));
         });
 
+    private static bool IsExcused(IOException failure) =>
+        failure switch
+        {
+            AmqpClosedException closed => closed.Code is (int)ReplyCode.ConnectionForced or (int)ReplyCode.InternalError,
+            Amqp10ClosedException closed => closed
+                is { Scope: Descriptor.Close, Condition: "amqp:connection:forced" or "amqp:internal-error" },
+            _ => true,
+        };
+
     private async Task<bool> TryOnSocketAsync(int? nodeId, Func<IFrameChannel, Task> work)
     {
         try
@@ -40,18 +49,7 @@ internal abstract class AmqpActor(ClusterWorkload workload, string name) : Retry
             await work(socket);
             return true;
         }
-        catch (IOException e)
-            when (e
-                    is not AmqpClosedException { Code: not ((int)ReplyCode.ConnectionForced or (int)ReplyCode.InternalError) }
-                        and (
-                            not Amqp10ClosedException
-                            or Amqp10ClosedException
-                            {
-                                Scope: Descriptor.Close,
-                                Condition: "amqp:connection:forced" or "amqp:internal-error"
-                            }
-                        )
-            )
+        catch (IOException e) when (IsExcused(e))
         {
             World.Trace($"{Name}: {e.Message}");
             await Delay(Random.Next(50, 500));

@@ -1,4 +1,3 @@
-using LogCluster.AmqpComparison.Wire;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Queues;
 

@@ -1,10 +1,6 @@
 using LogCluster.Amqp.Wire;
-using LogCluster.Core.Buffers;
 using LogCluster.Networking;
-using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Protocols;
-using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.Amqp.Connections;
 

@@ -1,14 +1,8 @@
 using System.Text;
-using System.Text.Json.Nodes;
 using LogCluster.Amqp.Wire;
-using LogCluster.Core.Security;
-using LogCluster.Core.Wire;
-using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Protocols;
-using LogCluster.QueueService.Runtime;
 using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Connections;

@@ -1,6 +1,5 @@
 using System.Collections.Specialized;
 using System.Web;
-using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;

@@ -52,7 +52,7 @@ internal sealed class Amqp10Connection : QueueConnection
     protected override void WriteClose(AmqpException? reason)
     {
         if (!_isOpened)
-            Handshake.WriteOpen(Output, Login, hasFailed: true);
+            Handshake.WriteFailedOpen(Output, Login, Parameters.ClientProperties);
         new OutgoingFrame(Output, Descriptor.Close).EndWith(reason);
     }
 

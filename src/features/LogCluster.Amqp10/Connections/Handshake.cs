@@ -22,6 +22,17 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
     /// <summary>The next performative; <see cref="Descriptor.None"/> for a protocol header.</summary>
     private Descriptor _expected;
     private string? _mechanism;
+    private FieldTable _clientProperties;
+
+    /// <summary>
+    /// Writes the open that must precede the close of a rejected connection. RabbitMQ omits it, and its .NET client hangs if a close
+    /// follows an open at once, so it is omitted for clients with RabbitMQ's connection_name property.
+    /// </summary>
+    public static void WriteFailedOpen(WireWriter output, ClientLogin login, FieldTable clientProperties)
+    {
+        if (clientProperties.Find("connection_name") is null)
+            WriteOpen(output, login, hasFailed: true);
+    }
 
     /// <param name="hasFailed">Whether a close follows at once. Clients then report its error as the result of connecting.</param>
     public static void WriteOpen(WireWriter output, ClientLogin login, bool hasFailed)
@@ -49,7 +60,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
             if (_expected == Descriptor.Open)
                 await login.SendAsync(output =>
                 {
-                    WriteOpen(output, login, hasFailed: true);
+                    WriteFailedOpen(output, login, _clientProperties);
                     new OutgoingFrame(output, Descriptor.Close).EndWith(e);
                 });
             throw new InvalidFrameException(e.ReplyText);
@@ -102,6 +113,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
 
     private async Task<Amqp10Connection> OpenAsync(Open open)
     {
+        _clientProperties = FieldTable.Of(open.Properties.ToFields().Append(Field.Of("container_id", open.ContainerId)));
         if (!login.IsFinalizedAt(ReleaseLevel.V011))
             throw new AmqpException(ReplyCode.NotAllowed, "AMQP 1.0 requires a finalized upgrade; run logctl cluster finalize");
         if (open is { FrameBytesMax: < Amqp10Framing.FrameBytesMin } or { IdleTimeoutMs: > 0 and < IdleTimeoutMsMin })
@@ -111,7 +123,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         await login.EnterAsync(open.HostName?.Split(VirtualHostPrefix, 2) is ["", var name] ? Addresses.Checked(name) : "/");
         var parameters = new ConnectionParameters("AMQP 1-0", (int)Math.Min(open.FrameBytesMax, Amqp10Framing.FrameBytesMax))
         {
-            ClientProperties = FieldTable.Of(open.Properties.ToFields().Append(Field.Of("container_id", open.ContainerId))),
+            ClientProperties = _clientProperties,
             HeartbeatMs = open.IdleTimeoutMs is > 0 and < 2 * IdleTimeoutMs ? (int)open.IdleTimeoutMs : 2 * IdleTimeoutMs,
             IdleTimeoutMs = 4 * IdleTimeoutMs,
         };

@@ -18,7 +18,8 @@ internal static class Errors
 
     public static AmqpException IllegalState(string description) => Of("amqp:illegal-state", description);
 
-    public static AmqpException Deleted(string? address) => Of("amqp:resource-deleted", $"'{address}' was deleted, or is in exclusive use");
+    public static AmqpException Deleted(string? address) =>
+        new(ReplyCode.NotFound, $"'{address}' was deleted, or is in exclusive use") { Condition = "amqp:resource-deleted" };
 
     public static AmqpException Unsupported(string feature) => new(ReplyCode.NotImplemented, $"this broker does not support {feature}");
 

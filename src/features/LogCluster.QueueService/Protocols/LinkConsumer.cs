@@ -7,7 +7,6 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
-using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Protocols;
 

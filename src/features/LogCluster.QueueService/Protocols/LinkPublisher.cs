@@ -1,9 +1,7 @@
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
-using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Protocols;
 

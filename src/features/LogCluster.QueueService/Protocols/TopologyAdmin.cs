@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -26,7 +25,13 @@ public sealed class TopologyAdmin(QueueConnection connection)
         var partition = Session.Node.Image.FindTopic(queue.Record.TopicId)?.Partitions.GetValueOrDefault(0);
         var leader = ClientLogin.NameOf(partition?.Leader ?? new(queue.Record.Node));
         return new(
-            new(name, queue.Record.IsDurable, !queue.Record.Connection.IsZero, queue.Record.IsAutoDelete, queue.Arguments),
+            new(
+                name,
+                request.Passive ? queue.Record.IsDurable : request.Durable,
+                !queue.Record.Connection.IsZero,
+                queue.Record.IsAutoDelete,
+                queue.Arguments
+            ),
             Session.VirtualHost,
             new QueueArguments(queue.Arguments).Type,
             isNew,

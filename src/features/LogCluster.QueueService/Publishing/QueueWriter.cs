@@ -2,7 +2,6 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
-using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
