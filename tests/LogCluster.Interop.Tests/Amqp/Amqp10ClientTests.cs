@@ -172,17 +172,19 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
 
     [Fact]
     public Task A_RabbitMQ_client_fails_to_connect_to_a_missing_virtual_host() =>
-        Assert.ThrowsAnyAsync<Exception>(() =>
-            Connection.Factory.CreateAsync(
-                new(node.Uri),
-                new Open
-                {
-                    ContainerId = "shop",
-                    HostName = "vhost:missing",
-                    Properties = new() { [new Symbol("connection_name")] = "shop" },
-                }
+        Assert
+            .ThrowsAnyAsync<Exception>(() =>
+                Connection.Factory.CreateAsync(
+                    new(node.Uri),
+                    new Open
+                    {
+                        ContainerId = "shop",
+                        HostName = "vhost:missing",
+                        Properties = new() { [new Symbol("connection_name")] = "shop" },
+                    }
+                )
             )
-        );
+            .WaitAsync(Wait.DefaultTimeout);
 
     private Tool Logctl(string command) => new(Executables.Logctl, ["-b", node.Bootstrap, .. command.Split(' ')]);
 

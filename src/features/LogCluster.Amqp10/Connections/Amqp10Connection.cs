@@ -52,8 +52,9 @@ internal sealed class Amqp10Connection : QueueConnection
     protected override void WriteClose(AmqpException? reason)
     {
         if (!_isOpened)
-            Handshake.WriteFailedOpen(Output, Login, Parameters.ClientProperties);
-        new OutgoingFrame(Output, Descriptor.Close).EndWith(reason);
+            Handshake.WriteRejection(Output, Login, Parameters.ClientProperties, reason);
+        else
+            new OutgoingFrame(Output, Descriptor.Close).EndWith(reason);
     }
 
     protected override long FlushChannels()

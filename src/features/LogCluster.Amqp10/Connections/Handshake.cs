@@ -25,13 +25,15 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
     private FieldTable _clientProperties;
 
     /// <summary>
-    /// Writes the open that must precede the close of a rejected connection. RabbitMQ omits it, and its .NET client hangs if a close
-    /// follows an open at once, so it is omitted for clients with RabbitMQ's connection_name property.
+    /// Rejects a connection with an open and a close. RabbitMQ's .NET client hangs unless the socket closes without them, as it does with
+    /// RabbitMQ. That client sends only one property: its container id as connection_name.
     /// </summary>
-    public static void WriteFailedOpen(WireWriter output, ClientLogin login, FieldTable clientProperties)
+    public static void WriteRejection(WireWriter output, ClientLogin login, FieldTable clientProperties, AmqpException? reason)
     {
-        if (clientProperties.Find("connection_name") is null)
-            WriteOpen(output, login, hasFailed: true);
+        if (clientProperties.Fields.ToList() is [{ Name: "connection_name" } name, var container] && name.Text == container.Text)
+            return;
+        WriteOpen(output, login, hasFailed: true);
+        new OutgoingFrame(output, Descriptor.Close).EndWith(reason);
     }
 
     /// <param name="hasFailed">Whether a close follows at once. Clients then report its error as the result of connecting.</param>
@@ -58,11 +60,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         catch (AmqpException e)
         {
             if (_expected == Descriptor.Open)
-                await login.SendAsync(output =>
-                {
-                    WriteFailedOpen(output, login, _clientProperties);
-                    new OutgoingFrame(output, Descriptor.Close).EndWith(e);
-                });
+                await login.SendAsync(output => WriteRejection(output, login, _clientProperties, e));
             throw new InvalidFrameException(e.ReplyText);
         }
     }
