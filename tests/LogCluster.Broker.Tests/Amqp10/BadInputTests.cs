@@ -1,4 +1,3 @@
-using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
