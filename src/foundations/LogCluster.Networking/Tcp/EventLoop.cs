@@ -177,8 +177,8 @@ internal sealed class EventLoop : SynchronizationContext
 
     private void RunCallbacks()
     {
-        var startedAt = Stopwatch.GetTimestamp();
-        var polledAt = startedAt;
+        var polledAt = Stopwatch.GetTimestamp();
+        long? waiterSeenAt = null;
         for (var i = 0; i < CallbacksPerPollMax && _queue.TryDequeue(out var next); i++)
         {
             if (Volatile.Read(ref _activeThreads) < _threadsOnCall && !_queue.IsEmpty)
@@ -187,7 +187,10 @@ internal sealed class EventLoop : SynchronizationContext
             next.Callback(next.State);
             if (_queue.IsEmpty || Stopwatch.GetElapsedTime(polledAt) < PollIntervalMax)
                 continue;
-            if (Stopwatch.GetElapsedTime(startedAt) > RoundMax)
+
+            // The waiter's own long step must not count. Otherwise it would never give way.
+            waiterSeenAt = _lowPriorityQueue.IsEmpty ? null : waiterSeenAt ?? Stopwatch.GetTimestamp();
+            if (waiterSeenAt is { } seenAt && Stopwatch.GetElapsedTime(seenAt) > RoundMax)
                 break;
             TryPoll();
             polledAt = Stopwatch.GetTimestamp();

@@ -38,6 +38,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     private volatile int _receivedBytes;
     private volatile bool _isWaitingForMemory;
     private bool _hasReceived;
+    private bool _isFirstReceive = true;
     private int _framesInTurn;
     private int _bytesInTurn;
     private volatile IByteTransport _transport;
@@ -127,8 +128,9 @@ internal sealed class TcpFrameChannel : IFrameChannel
 
     public async ValueTask<PooledBuffer?> ReceiveAsync()
     {
-        // The caller has just handled the last frame, in the same callback.
-        var mustYield = EventLoop.IsCallbackSlow || _framesInTurn == FramesPerTurnMax;
+        // The caller has just handled the last frame, in the same callback. A slow accept is not the peer's fault.
+        var mustYield = (!_isFirstReceive && EventLoop.IsCallbackSlow) || _framesInTurn == FramesPerTurnMax;
+        _isFirstReceive = false;
         _framesInTurn = mustYield || _receiver.IsEmpty ? 0 : _framesInTurn + 1;
         if (_receiver.IsEmpty)
             await _transport.WaitToReceiveAsync();
