@@ -33,7 +33,7 @@ image:
   repository: logcluster
   # The image tag. Defaults to the chart's application version.
   tag: ""
-  # Pins the image, as sha256:...; the tag is then only a note.
+  # Pins the image, as sha256:...; the tag is then informational.
   digest: ""
   # The image pull policy.
   pullPolicy: IfNotPresent
@@ -63,13 +63,13 @@ tls:
   subject: ""
   # The issuerRef with which cert-manager issues and renews the certificate, such as {name: company-ca, kind: ClusterIssuer}.
   issuer: {}
-  # More names and addresses for the certificate, such as those of the machines for a nodePort listener.
+  # Additional names and addresses for the certificate, such as those of the machines for a nodePort listener.
   hosts: []
 
 # Users with their ACLs, as a list: {name: shop, acls: [{resource: topic/orders, operations: [read, write]}]}. None is ever deleted. See "Security" below.
 users: []
 
-# Kafka's own broker properties, such as log.retention.hours: 72. They are checked before any pod restarts.
+# Broker settings, such as log.retention.hours: 72. They are checked before any pod restarts.
 config: {}
 
 # Topics to create and change, as a list: {name: orders, partitions: 12, replicas: 3, config: {retention.ms: 86400000}}. None is ever deleted.
@@ -79,7 +79,7 @@ topics: []
 groups: []
 
 persistence:
-  # With false, a node loses its data with its pod. That is for tests.
+  # Stores data on persistent volumes. If false, deleting a pod deletes its data; use that only for tests.
   enabled: true
   # Your own claim, for a single node. Several nodes use the claims data-RELEASE-0, data-RELEASE-1, ... if you create them first.
   existingClaim: ""
@@ -93,7 +93,7 @@ persistence:
   restoreBackup: false
 
 bucket:
-  # Where topics with remote.storage.enable keep their old segments: s3://BUCKET/PREFIX, perhaps with ?region=NAME or ?endpoint=URL. Empty for no tiered storage.
+  # Where topics with remote.storage.enable keep their old segments: s3://BUCKET/PREFIX, optionally with ?region=NAME or ?endpoint=URL. Empty for no tiered storage.
   url: ""
   # The name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty if the serviceAccount or the machine has a role.
   secret: ""
@@ -177,7 +177,7 @@ schemaRegistry:
 networkPolicy:
   # Allows connections to the nodes only from each other, and from the peers below.
   enabled: false
-  # Peers of a NetworkPolicy that may connect to the listeners and read metrics; empty for everybody.
+  # Peers of a NetworkPolicy that may connect to the listeners and read metrics; empty allows all peers.
   from: []
 
 serviceAccount:
@@ -200,25 +200,25 @@ startupProbe: {}
 commonLabels: {}
 # Annotations of all objects and pods, except the claims.
 commonAnnotations: {}
-# Labels of the nodes.
+# Additional pod labels.
 podLabels: {}
-# Annotations of the nodes.
+# Additional pod annotations.
 podAnnotations: {}
-# Selects the machines of all pods. "make image" writes an image for amd64.
+# The node selector for all pods. "make image" writes an image for amd64.
 nodeSelector: {kubernetes.io/arch: amd64}
 # Lets all pods run on tainted machines.
 tolerations: []
 # The priority class of all pods.
 priorityClassName: ""
-# The user of all pods. OpenShift chooses its own: set runAsUser, runAsGroup and fsGroup to null there.
+# The pod security context. OpenShift chooses its own: set runAsUser, runAsGroup and fsGroup to null there.
 securityContext: {runAsNonRoot: true, runAsUser: 1654, runAsGroup: 1654, fsGroup: 1654, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-# Affinity of the nodes.
+# Pod affinity and anti-affinity rules.
 affinity: {}
-# More environment variables of the nodes, as in a pod. A value of the config may refer to them as ${env:NAME}.
+# Additional environment variables of the nodes, as in a pod. A value of the config may refer to them as ${env:NAME}.
 env: []
 # Secrets and ConfigMaps with more variables, as in a pod.
 envFrom: []
-# More volumes, as in a pod. The jobs get them and the variables, too. So with hooks, their sources must exist before the installation.
+# Additional volumes, as in a pod. The jobs get them and the variables, too. So with hooks, their sources must exist before the installation.
 extraVolumes: []
 # Mount points for the additional volumes.
 extraVolumeMounts: []

@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.job }} reject producers"
-          description: "Fewer replicas are in sync than min.insync.replicas asks for, so writes with acks=all fail."
+          description: "Fewer replicas are in sync than min.insync.replicas requires, so writes with acks=all fail."
           command: "logctl topics describe --under-replicated"
 
       # The second half also notices when no node responds at all.
@@ -51,8 +51,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} is full within four hours"
-          description: "A broker whose disk is full gives up its partitions; without other replicas their producers fail."
+          summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} will be full within four hours"
+          description: "A broker whose disk is full transfers its partition leadership. Writes fail for partitions without another in-sync replica."
           command: "logctl cluster logdirs --topics"
 
       - alert: LogClusterBucketFailing
@@ -62,7 +62,7 @@ groups:
           severity: warning
         annotations:
           summary: "Tiered storage fails on {{ $labels.instance }}"
-          description: "The bucket is slow, full, forbidden or gone. Old records may be unreadable, and new ones stay on disk. The command names the cause."
+          description: "The bucket is slow, full, inaccessible or missing. Old records may be unreadable, and new records stay on disk. The command names the cause."
           command: "logctl health"
 
       # The value is the time that the disk has left. Followers keep the same segments as leaders, so it looks at all disks of the cluster.
@@ -74,8 +74,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "While the bucket fails, the disk of {{ $labels.directory }} on {{ $labels.instance }} lasts {{ $value | humanizeDuration }}"
-          description: "Segments leave a disk only when the bucket has them. Repair the bucket, or add disk space, before producers fail."
+          summary: "While the bucket fails, the disk of {{ $labels.directory }} on {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}"
+          description: "Local segments are deleted only after their upload. Restore bucket access, or add disk space, before producers fail."
           command: "logctl health"
 
       - alert: LogClusterBackupLate
@@ -95,7 +95,7 @@ groups:
           severity: info
         annotations:
           summary: "The cluster has no backup"
-          description: "A deleted topic cannot come back. Turn the backup on, or silence this alert."
+          description: "A deleted topic cannot be restored. Enable backups, or silence this alert."
           command: "logctl backup status"
 
       - alert: LogClusterConsumerStuck
@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} is stuck"
-          description: "A member has unread records, but its committed offset stands still."
+          description: "A member has unread records, but its committed offset is not advancing."
           command: "logctl groups diagnose {{ $labels.group }}"
 
       - alert: LogClusterConsumerCrashing
@@ -125,7 +125,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} keeps rebalancing"
-          description: "One client joins again and again, or a rebalance waits for a member."
+          description: "One client rejoins repeatedly, or a rebalance waits for a member."
           command: "logctl groups diagnose {{ $labels.group }}"
 
       - alert: LogClusterConsumerTooSlow
@@ -145,7 +145,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} has no members while its lag grows"
-          description: "Start its application, or delete the group if nobody needs it."
+          description: "Start its application, or delete the group if it is unused."
           command: "logctl groups diagnose {{ $labels.group }}"
 
       - alert: LogClusterConsumerBehindTransaction
@@ -165,7 +165,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} misses records, or soon will"
-          description: "Retention is close to its position or has passed it, or it has committed beyond the end."
+          description: "Retention is approaching or has passed the committed offset, or that offset is beyond the log end offset."
           command: "logctl groups diagnose {{ $labels.group }}"
 
       # Records may have old timestamps, or wait on purpose, so age alone means nothing.
@@ -176,7 +176,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind"
-          description: "The group is catching up or held, and its oldest unread record is more than an hour old."
+          description: "The group is catching up or paused, and its oldest unread record is more than an hour old."
           command: "logctl groups diagnose {{ $labels.group }}"
 
       # The second part sees the first loss of a group, which begins a series.
@@ -185,8 +185,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Share group {{ $labels.group }} lost records before it was done with them: {{ $labels.reason }}"
-          description: "A queue needs a retention longer than its backlog, no compaction, and a dead-letter topic that takes its records."
+          summary: "Share group {{ $labels.group }} lost unacknowledged records: {{ $labels.reason }}"
+          description: "A queue needs a retention longer than its backlog, no compaction, and a dead-letter topic that accepts its records."
           command: "logctl groups describe {{ $labels.group }}"
 
       - alert: LogClusterExchangeLate
@@ -196,7 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: "A message of exchange {{ $labels.exchange }} has been due for {{ $value | humanizeDuration }}"
-          description: "A target is missing, offline or refuses records, a message matches no binding, or the exchange has a backlog."
+          description: "A target is missing, offline or rejects records, a message matches no binding, or the exchange has a backlog."
           command: "logctl exchanges describe {{ $labels.exchange }}"
 
       - alert: LogClusterAmqpPublishersBlocked
@@ -206,7 +206,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} AMQP connections of {{ $labels.instance }} cannot publish"
-          description: "They wait for memory, a disk, replicas or their quota."
+          description: "Publishers are blocked while they wait for memory, disk space, replicas or their quota."
           command: "logctl queues connections"
 
       - alert: LogClusterAmqpMessagesRefused
@@ -214,7 +214,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Queues refuse the messages of AMQP clients of {{ $labels.instance }}"
+          summary: "Queues are rejecting AMQP publishes on {{ $labels.instance }}"
           description: "A queue is at its limit, or temporary queues are out of memory. A publisher without confirms loses these messages."
           command: "logctl queues list"
 
@@ -248,5 +248,5 @@ groups:
           severity: warning
         annotations:
           summary: "Part of {{ $labels.instance }} failed unexpectedly: {{ $labels.domain }}"
-          description: "The node recovered or retired only the part that failed, and its log has the reason."
+          description: "The node recovered or stopped only the failed component. See its log for the cause."
           command: "logctl health"

@@ -239,10 +239,10 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- end -}}
 {{- range $key, $value := $root.Values.config -}}
 {{- if kindIs "map" $value -}}
-{{- fail (printf `config.%s is a map, but the dots are part of a property's name. Write --set 'config.log\.retention\.hours=72', or "log.retention.hours: 72" in a file.` $key) -}}
+{{- fail (printf `config.%s is a map, but setting names must be flat keys that include their dots. Use --set 'config.log\.retention\.hours=72', or "log.retention.hours: 72" in a file.` $key) -}}
 {{- end -}}
 {{- if or (hasKey $own $key) (has $key (list "controller.quorum.bootstrap.servers" "controller.quorum.voters" "broker.rack" "broker.id" "log.dir" "metadata.log.dir" "logcluster.restore.from.controller")) -}}
-{{- fail (printf "config has %s, which the chart sets itself. See the values listeners, security, controllers, persistence and topologySpread." $key) -}}
+{{- fail (printf "The chart manages the setting %s. Remove it from config, and use the values listeners, security, controllers, persistence or topologySpread." $key) -}}
 {{- end -}}
 {{- end -}}
 {{- range $key, $value := merge $own $root.Values.config $defaults -}}

@@ -1,5 +1,5 @@
 {{- if (.Values.console).service }}
-{{- if not .Values.console.enabled }}{{ fail "console.service needs console.enabled." }}{{ end }}
+{{- if not .Values.console.enabled }}{{ fail "console.service requires console.enabled=true." }}{{ end }}
 apiVersion: v1
 kind: Service
 metadata: {{- include "logcluster.metadata" (dict "root" $ "name" (print (include "logcluster.name" .) "-console")) | nindent 2 }}

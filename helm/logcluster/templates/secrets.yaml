@@ -48,7 +48,7 @@ spec:
   privateKey: {rotationPolicy: Never}
   usages: [digital signature, key encipherment, server auth, client auth]
 {{- else if not $hasHooks }}
-{{- fail "Without helm's hooks, each rendering would generate another certificate authority. Set tls.secret or tls.issuer. To preview what helm installs, set hooks=true." }}
+{{- fail "Without Helm hooks, each render would generate a new certificate authority. Set tls.secret or tls.issuer. To preview what Helm installs, set hooks=true." }}
 {{- else }}
 {{- /* The authority is generated once. It signs another certificate when the names change, which the nodes load while they run. */}}
 {{- $digest := join "," $hosts | sha256sum }}
@@ -78,7 +78,7 @@ data: {tls.crt: {{ b64enc $signed.Cert }}, tls.key: {{ b64enc $signed.Key }}, ca
 {{- range .Values.users }}
 {{- $secret := include "logcluster.userSecret" (list $ .) }}
 {{- if not (or .secret .external $hasHooks) }}
-{{- fail (printf "Without helm's hooks, each rendering would generate another password for %s. Give the user a secret: the name of a Secret with the key password." .name) }}
+{{- fail (printf "Without Helm hooks, each render would generate a new password for %s. Set the user's secret to the name of a Secret that contains the key password." .name) }}
 {{- end }}
 {{- if not (or .secret .external (lookup "v1" "Secret" $namespace $secret)) }}
 ---

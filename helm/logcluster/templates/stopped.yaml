@@ -3,7 +3,7 @@
 {{- $ids := splitList " " (include "logcluster.ids" .) }}
 {{- $recovery := .Values.recoverQuorum | default dict }}
 {{- if and (or .Values.shellImage $recovery) (not .Values.stopped) }}
-{{- fail "shellImage and recoverQuorum need stopped=true. To start the nodes, set stopped=false,shellImage=,recoverQuorum=null." }}
+{{- fail "shellImage and recoverQuorum require stopped=true. To start the nodes, set stopped=false,shellImage=,recoverQuorum=null." }}
 {{- end }}
 
 {{- if .Values.shellImage }}
@@ -24,20 +24,20 @@ spec:
 {{- $steps := list }}
 {{- if hasKey $recovery "from" }}
 {{- if $recovery.inspect }}
-{{- fail "recoverQuorum has both inspect, which changes nothing, and from, which changes the metadata. To recover, set recoverQuorum.inspect=null." }}
+{{- fail "recoverQuorum cannot contain both inspect, which is read-only, and from, which modifies the metadata. To recover, set recoverQuorum.inspect=null." }}
 {{- end }}
 {{- if ne (include "logcluster.isController" (list . $recovery.from)) "true" }}
-{{- fail (printf "recoverQuorum.from names node %v, which is not a controller. Brokers can only be followers." $recovery.from) }}
+{{- fail (printf "recoverQuorum.from specifies node %v, which is not a controller. Choose a controller, and list brokers in recoverQuorum.followers." $recovery.from) }}
 {{- end }}
 {{- if not $recovery.fromSucceeded }}
 {{- if and $recovery.followers (not (include "logcluster.hasHooks" .)) }}
-{{- fail "Without hooks, all jobs run at once. Set recoverQuorum.from alone. When its job has succeeded, add followers and fromSucceeded=true." }}
+{{- fail "Without hooks, all recovery jobs would run concurrently. First set recoverQuorum.from alone. After its job succeeds, add followers and fromSucceeded=true." }}
 {{- end }}
 {{- $steps = append $steps (dict "id" $recovery.from "weight" "1" "options" (list "--execute")) }}
 {{- end }}
 {{- range $recovery.followers }}
 {{- if eq (int .) (int $recovery.from) }}
-{{- fail (printf "recoverQuorum.followers has node %v, whose metadata is to be kept." .) }}
+{{- fail (printf "Node %v is the recovery source (recoverQuorum.from). Remove it from recoverQuorum.followers." .) }}
 {{- end }}
 {{- $steps = append $steps (dict "id" . "weight" "2" "options" (list "--follow" "--execute")) }}
 {{- end }}
@@ -49,13 +49,13 @@ spec:
 {{- if $steps }}
 {{- range $set := list $name (print $name "-controller") }}
 {{- if lookup "apps/v1" "StatefulSet" $.Release.Namespace $set | dig "status" "replicas" 0 }}
-{{- fail (printf "%s still has pods. Set stopped=true alone, and recoverQuorum when they are gone." $set) }}
+{{- fail (printf "%s still has pods. First set only stopped=true, and set recoverQuorum after the pods have terminated." $set) }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- range $steps }}
 {{- if not (has (toString .id) $ids) }}
-{{- fail (printf "recoverQuorum names node %v, but the nodes are %s." .id (join ", " $ids)) }}
+{{- fail (printf "recoverQuorum specifies the unknown node %v. The node ids are %s." .id (join ", " $ids)) }}
 {{- end }}
 {{- $file := printf "/etc/logcluster/%s.properties" (include "logcluster.pod" (list $ .id)) }}
 ---

@@ -12,29 +12,29 @@ public sealed class ChartTests
 
     [HelmTheory]
     [InlineData("replicas=many", "/replicas")]
-    [InlineData("security.acls=true", "needs security.betweenNodes=tls")]
-    [InlineData("config.ssl\\.key\\.password=x", "would stand in a ConfigMap")]
-    [InlineData("config.logcluster\\.otlp\\.endpoint=https://a:b@host", "would stand in a ConfigMap")]
-    [InlineData(@"config.rsm\.config\.storage\.aws\.secret\.access\.key=x", "would stand in a ConfigMap")]
-    [InlineData("bucket.url=s3://id:a/b@old", "would stand in a ConfigMap")]
-    [InlineData("bucket.secret=keys", "needs bucket.url")]
+    [InlineData("security.acls=true", "requires security.betweenNodes=tls")]
+    [InlineData("config.ssl\\.key\\.password=x", "would be exposed in a ConfigMap")]
+    [InlineData("config.logcluster\\.otlp\\.endpoint=https://a:b@host", "would be exposed in a ConfigMap")]
+    [InlineData(@"config.rsm\.config\.storage\.aws\.secret\.access\.key=x", "would be exposed in a ConfigMap")]
+    [InlineData("bucket.url=s3://id:a/b@old", "would be exposed in a ConfigMap")]
+    [InlineData("bucket.secret=keys", "requires bucket.url")]
     [InlineData("bucket.name=old", "/bucket")]
     [InlineData(Secured + ",security.acls=false,security.betweenNodes=plain", "would stay open")]
-    [InlineData(Secured + ",tls.secret=own", "needs tls.subject")]
+    [InlineData(Secured + ",tls.secret=own", "requires tls.subject")]
     [InlineData("hooks=auto,security.betweenNodes=tls", "Set tls.secret or tls.issuer")]
-    [InlineData("hooks=auto,users[0].name=shop", "another password for shop")]
+    [InlineData("hooks=auto,users[0].name=shop", "a new password for shop")]
     [InlineData("image.digest=latest", "/image/digest")]
     [InlineData("persistence.existingClaim=own", "a single node")]
     [InlineData("persistence.enabled=false,stopped=true", "would delete all data")]
-    [InlineData("shellImage=busybox", "need stopped=true")]
-    [InlineData("recoverQuorum.from=0", "need stopped=true")]
-    [InlineData("stopped=true,recoverQuorum.from=3", "the nodes are 0, 1, 2")]
+    [InlineData("shellImage=busybox", "require stopped=true")]
+    [InlineData("recoverQuorum.from=0", "require stopped=true")]
+    [InlineData("stopped=true,recoverQuorum.from=3", "The node ids are 0, 1, 2")]
     [InlineData("stopped=true,recoverQuorum.followers={1}", "'from' required")]
     [InlineData("stopped=true,recoverQuorum.from=0,recoverQuorum.inspect={0}", "both inspect")]
     [InlineData("stopped=true,recoverQuorum.from=0,controllers.replicas=3", "not a controller")]
     [InlineData("stopped=true,recoverQuorum.from=5,replicas=6", "not a controller")]
     [InlineData("hooks=false,stopped=true,recoverQuorum.from=0,recoverQuorum.followers={1}", "from alone")]
-    [InlineData("hooks=true,stopped=true,recoverQuorum.from=0,recoverQuorum.followers={0,1}", "whose metadata is to be kept")]
+    [InlineData("hooks=true,stopped=true,recoverQuorum.from=0,recoverQuorum.followers={0,1}", "is the recovery source")]
     [InlineData("portForward.port=9092", "the listener portforward")]
     [InlineData("portForward.port=9464", "/portForward/port")]
     [InlineData("replica=5", "replica")]
@@ -48,21 +48,21 @@ public sealed class ChartTests
     )]
     [InlineData(
         "listeners[0].name=out,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100",
-        "one of the type internal"
+        "a listener of type internal"
     )]
-    [InlineData("config.min\\.insync\\.replicas=5", "min.insync.replicas=5, but a topic cannot have so many")]
-    [InlineData("resources.limits.memory=512m", "Write Mi instead of m")]
-    [InlineData("topics[0].name=wide,topics[0].replicas=5", "Topic wide cannot have 5 replicas on 3 nodes")]
-    [InlineData("config.listeners=PLAINTEXT://:1", "listeners, which the chart sets itself")]
-    [InlineData(@"config.metadata\.log\.dir=/tmp", "metadata.log.dir, which the chart sets itself")]
+    [InlineData("config.min\\.insync\\.replicas=5", "min.insync.replicas=5 exceeds the node count")]
+    [InlineData("resources.limits.memory=512m", "Use the unit Mi instead of m")]
+    [InlineData("topics[0].name=wide,topics[0].replicas=5", "Topic wide has a replication factor of 5, but the node count is 3")]
+    [InlineData("config.listeners=PLAINTEXT://:1", "manages the setting listeners")]
+    [InlineData(@"config.metadata\.log\.dir=/tmp", "manages the setting metadata.log.dir")]
     [InlineData("config.log.retention.hours=72", "config.log is a map")]
-    [InlineData(@"config.default\.replication\.factor=4", "so many replicas on 3 nodes")]
-    [InlineData("listeners[0].name=http,listeners[0].port=9092,listeners[0].type=internal", "cannot have the name http")]
+    [InlineData(@"config.default\.replication\.factor=4", "exceeds the node count of 3")]
+    [InlineData("listeners[0].name=http,listeners[0].port=9092,listeners[0].type=internal", "name http is reserved")]
     [InlineData("listeners[0].name=tls,listeners[0].port=9093,listeners[0].type=internal", "9093 for controllers")]
     [InlineData(
         "listeners[0].name=one,listeners[0].port=9094,listeners[0].type=nodePort,listeners[0].nodePort=32100,"
             + "listeners[1].name=two,listeners[1].port=9095,listeners[1].type=nodePort,listeners[1].nodePort=32103",
-        "another listener has 32103"
+        "another listener uses 32103"
     )]
     public async Task A_wrong_value_is_rejected_by_name(string value, string mentioned)
     {

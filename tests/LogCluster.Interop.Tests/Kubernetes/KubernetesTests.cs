@@ -170,12 +170,12 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
     {
         var release = await kubernetes.ReleaseAsync();
         Assert.Contains(
-            "The volumes of shared have 1Gi",
+            "The volume size of shared is 1Gi",
             await release.FailToUpgradeAsync("--set", "persistence.size=2Gi"),
             StringComparison.Ordinal
         );
         Assert.Contains(
-            "have another storage class",
+            "use a different storage class",
             await release.FailToUpgradeAsync("--set", "persistence.storageClass=fast"),
             StringComparison.Ordinal
         );
@@ -476,7 +476,7 @@ public sealed class KubernetesTests(KubernetesCluster kubernetes)
         await release.UninstallAsync();
         var (exitCode, _, errors) = await Helm.Run("install", "renamed", Helm.Chart).TryAsync();
         Assert.NotEqual(0, exitCode);
-        Assert.Contains("has the data of the release kept", errors, StringComparison.Ordinal);
+        Assert.Contains("data of the uninstalled release kept", errors, StringComparison.Ordinal);
     }
 
     [KubernetesFact(Needs.OwnCluster)]

@@ -83,7 +83,7 @@ public sealed class MaintenanceTests
         foreach (var stopped in new[] { "true", "false" })
         {
             var printed = await shell.RunAsync($"! helm upgrade mine helm/logcluster --set stopped={stopped},controllers.replicas=3 2>&1");
-            Assert.Contains("Reduce controllers.replicas when the cluster runs", printed, StringComparison.Ordinal);
+            Assert.Contains("before you reduce controllers.replicas", printed, StringComparison.Ordinal);
         }
     }
 
