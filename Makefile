@@ -36,20 +36,20 @@ UNIT_TESTS := $(filter-out %.Interop.Tests,$(patsubst tests/%/,tests/%,$(wildcar
 
 .PHONY: help build server logctl test golden run cluster quickstart dist dist-arm64 image sim fuzz chaos compare bench lint format cover ci ci-long helm-test chart-values setup-link setup-dist setup-helm setup-clients setup-test
 
-help: ## lists the commands
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+help: ## List the available targets
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
 
-build: console ## builds everything; warnings are errors
+build: console ## Build all projects; warnings are errors
 	$(COMPILE) build LogCluster.sln -c $(CONFIGURATION)
 
-server: setup-link console ## builds the node as one native program, in artifacts/server
+server: setup-link console ## Build the native server binary in artifacts/server
 	@$(if $(BUILT),,$(PUBLISH) src/programs/LogCluster.Server -c $(CONFIGURATION) -r linux-x64 -o artifacts/server -v quiet)
 
-logctl: setup-link console ## builds the command-line tool logctl as one native program, in artifacts/logctl
+logctl: setup-link console ## Build the native logctl binary in artifacts/logctl
 	@$(if $(BUILT),,$(PUBLISH) src/programs/LogCluster.Cli -c $(CONFIGURATION) -r linux-x64 -o artifacts/logctl -v quiet)
 
 .PHONY: console console-test
-console: artifacts/console/index.html.gz ## bundles the pages of the web console, which both programs embed
+console: artifacts/console/index.html.gz ## Bundle the web console, which both binaries embed
 	@:
 
 artifacts/console/index.html.gz: $(firstword $(NODE_MODULES)) $(APP)/../openapi.json $(wildcard $(APP)/*.*) $(shell find $(APP)/src -type f ! -name '*.d.ts')
@@ -59,13 +59,13 @@ artifacts/console/index.html.gz: $(firstword $(NODE_MODULES)) $(APP)/../openapi.
 	@src/packaging/install node
 	@cd $* && npm ci --silent
 
-console-test: setup-test server logctl ## uses the console in Chromium, against real nodes; SCREENSHOTS=/DIR saves each view
+console-test: setup-test server logctl ## Test the console in Chromium against real nodes; SCREENSHOTS=/DIR saves each view
 	@cd tests/console && npm test --silent -- $(ARGS)
 
 setup-link:
 	@src/packaging/install link
 
-dist-arm64: dist ## packs both programs for 64-bit ARM, too
+dist-arm64: dist ## Also package both binaries for 64-bit ARM
 	@src/packaging/install arm64
 	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-arm64 -o artifacts/arm64/programs -v quiet -p:RuntimeIdentifiers=linux-arm64 \
 	  -p:ArtifactsPath=$(CURDIR)/artifacts/arm64 -p:CppCompilerAndLinker=clang -p:ObjCopyName=aarch64-linux-gnu-objcopy
@@ -82,16 +82,16 @@ setup-test: $(NODE_MODULES)
 	@src/packaging/install minio-server
 	@tests/setup/kafka-classes
 
-run: server ## runs a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --set log.dirs=DIR"
+run: server ## Run a node; ARGS="--set listeners=PLAINTEXT://127.0.0.1:19192 --set log.dirs=DIR"
 	@exec $(SERVER) $(ARGS)
 
-cluster: server ## runs a cluster of N=3 nodes on this machine, with ports from PORT=9092 and data in DIR=./data/cluster; ARGS="--set ..."
+cluster: server ## Run a local cluster; N=3 PORT=9092 DIR=./data/cluster ARGS="--set ..."
 	@exec $(SERVER) dev --nodes $(N) --port $(PORT) --dir $(DIR) $(ARGS)
 
-quickstart: ## starts a node for this machine only, on PORT=9092 with data in ./data, and shows how to send a first record; N=3 starts three
+quickstart: ## Start a local-only development node with data in ./data; PORT=9092 sets the port, N=3 starts three nodes
 	@exec src/packaging/quickstart dev --port $(PORT) $(if $(filter command,$(origin N)),--nodes $(N)) $(ARGS)
 
-dist: setup-dist multi-call ## packs both programs for installation, in artifacts/dist, and tries the packages
+dist: setup-dist multi-call ## Build and test the installation packages in artifacts/dist
 	@rm -rf artifacts/dist
 	@src/packaging/build $(PROGRAMS) artifacts/dist
 	@src/packaging/try-dist artifacts/dist 19092
@@ -113,95 +113,95 @@ test-programs: setup-link console
 	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
 	@$(NAME_PROGRAMS)
 
-image: setup-image multi-call ## writes the container images to artifacts/image, without Docker, and tries the default one
+image: setup-image multi-call ## Build the container images in artifacts/image without Docker, and test the default image
 	@rm -rf artifacts/image
 	@src/packaging/image $(RELEASE_VERSION) artifacts/image amd64 $(PROGRAMS)/logcluster
 	@src/packaging/try-image artifacts/image/logcluster-$(RELEASE_VERSION)-image-amd64.tar.xz 19094
 
-image-test: image packages ## runs the images with podman, compose, Testcontainers and the examples; ARGS=PATTERN selects tests
+image-test: image packages ## Test the images with podman, Compose, Testcontainers and the examples; ARGS=PATTERN selects tests
 	@for tools in all podman docker-compose; do src/packaging/install $$tools || exit 1; done
 	@PATH="$(PROGRAMS):$$PATH" tests/containers/run $(RELEASE_VERSION) '$(ARGS)'
 
-release: ## builds all downloads of the tag that is checked out, in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
+release: ## Build the release artifacts for the current tag in artifacts/release; IMAGE_REPOSITORY=REGISTRY/logcluster
 	@src/packaging/release $(RELEASE_VERSION) $(PROGRAMS)
 
-release-test: ## runs release, image-test, packages-test and helm-test, with or without a tag; STEPS="release image-test" selects steps
+release-test: ## Run release, image-test, packages-test and helm-test, with or without a tag; STEPS="release image-test" selects steps
 	@src/packaging/release-test $(STEPS)
 
 setup-helm:
 	@src/packaging/install helm
 
-helm-test: setup-helm $(if $(KUBE_CONTEXT),setup-clients console,$(if $(KUBE_MINI),setup-test multi-call)) ## installs, breaks, rolls and scales the chart on a real Kubernetes; KUBE_CONTEXT=NAME KUBE_IMAGE=REPOSITORY:TAG
-	@$(if $(KUBE_CONTEXT)$(KUBE_MINI),,$(error Name a Kubernetes with KUBE_CONTEXT and KUBE_IMAGE; see CONTRIBUTING.md))
+helm-test: setup-helm $(if $(KUBE_CONTEXT),setup-clients console,$(if $(KUBE_MINI),setup-test multi-call)) ## Test chart installation, failures, upgrades and scaling on Kubernetes; KUBE_CONTEXT=NAME KUBE_IMAGE=REPOSITORY:TAG
+	@$(if $(KUBE_CONTEXT)$(KUBE_MINI),,$(error Specify a Kubernetes cluster with KUBE_CONTEXT and KUBE_IMAGE; see CONTRIBUTING.md))
 	@$(if $(KUBE_CONTEXT),,previous=$$(tests/setup/previous-release) && PREVIOUS_RELEASE=$$previous NATIVE_PROGRAMS=$(PROGRAMS)) KUBERNETES_TESTS=yes \
 	  RunAnalyzers=false $(DOTNET) test tests/LogCluster.Interop.Tests -c $(CONFIGURATION) --logger 'console;verbosity=detailed' \
 	    --filter 'FullyQualifiedName~Interop.Kubernetes$(if $(ARGS),&($(ARGS)))'
 
 .PHONY: packages packages-test
-packages: console ## packs LogCluster.Testing, LogCluster.Aspire.Hosting, and logctl as a .NET tool, in artifacts/packages
+packages: console ## Build the NuGet packages (LogCluster.Testing, LogCluster.Aspire.Hosting and the logctl tool) in artifacts/packages
 	@rm -rf artifacts/packages
 	@for project in src/programs/LogCluster.{Testing,Aspire.Hosting,Cli}; do \
 	  $(DOTNET) restore $$project -v quiet && ImageTag=$(RELEASE_VERSION) RunAnalyzers=false $(COMPILE) pack $$project --no-restore -o artifacts/packages -v quiet || exit 1; \
 	done
 
-packages-test: packages ## installs the tool, and runs the sample tests of docs/examples/testing, from these packages in an empty folder
+packages-test: packages ## Install the NuGet packages in an empty directory, and run the sample tests from docs/examples/testing
 	@src/packaging/try-packages artifacts/packages tool testing
 
 .PHONY: docs
-docs: ## generates the references in docs/reference from the code
+docs: ## Generate docs/reference from the code
 	@for program in Server Cli; do \
 	  LOGCLUSTER_UPDATE_SNAPSHOTS=1 $(DOTNET) test tests/LogCluster.$$program.Tests -c $(CONFIGURATION) $(if $(BUILT),--no-build) \
 	    --filter FullyQualifiedName~ReferencePageTests || exit 1; \
 	done
 
 .PHONY: site
-site: ## builds the documents into a site with search, in artifacts/site
+site: ## Build the searchable documentation site in artifacts/site
 	@src/packaging/install site
 	@src/packaging/site artifacts/site
 
-chart-values: ## writes the table of all values of the chart to its README
+chart-values: ## Regenerate the values table in the Helm chart README
 	@src/packaging/chart-values helm/logcluster >artifacts/values.md && mv artifacts/values.md helm/logcluster/README.md
 
-test: ## runs every test project with few seeds, and a first test with each client; ALL=yes runs all tests, on the native programs
+test: ## Run the fast tests and a smoke test per client; ALL=yes adds the slow tests and uses the native binaries
 	@$(if $(BUILT),,$(MAKE) --no-print-directory $(if $(ALL),setup-test setup-helm server logctl,setup-clients console))
 	@$(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v minimal)
 	@tests/setup/run-tests $(CONFIGURATION) $(if $(ALL),all,short)
 
-golden: ## compares our code with bytes that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR for another directory of the same layout
+golden: ## Check our formats against fixtures that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR selects other fixtures
 	@$(RUN) --project tests/LogCluster.Golden
 
-sim: ## runs the simulator with SEEDS=2000 seeds; SEED=7 replays one with its trace
+sim: ## Run the simulator with SEEDS=2000 seeds; SEED=7 replays one seed with its trace
 	@$(RUN) --project tests/LogCluster.Simulation.Runner -- $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
-fuzz: ## sends hostile frames to the decoder, and odd or swollen requests and AMQP frames to a real node, for SECONDS_TO_FUZZ=60 in total
+fuzz: ## Fuzz the decoder and a real node with malformed and oversized Kafka and AMQP input; SECONDS_TO_FUZZ=60
 	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) $(ARGS)
 	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --nodes 1 $(ARGS)
 	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --costs all $(ARGS)
 	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --protocol amqp $(ARGS)
 
-chaos: setup-test server ## injects faults into three nodes under stock clients, for five minutes; HOURS=2, SEED=7, SCENARIO=kills,disks, KAFKA=yes, MISTAKE=NAME
+chaos: setup-test server ## Inject faults into three nodes under client load for five minutes; HOURS=2, SEED=7, SCENARIO=kills,disks, KAFKA=yes, MISTAKE=NAME
 	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(MISTAKE),LogCluster.MistakenNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)
 	@CHAOS_MISTAKE=$(MISTAKE) chaos-tests/run $(if $(SCENARIO),--scenario $(SCENARIO)) $(if $(SEED),--seed $(SEED)) $(if $(HOURS),--hours $(HOURS)) $(if $(KAFKA),--kafka yes)
 
-compare: server ## makes admin, group and transaction calls to the node and to Apache Kafka, and prints the differences; needs KAFKA_HOME or tests/setup/fetch-kafka
+compare: server ## Compare admin, group and transaction responses with Apache Kafka; requires KAFKA_HOME or tests/setup/fetch-kafka
 	@tests/setup/compare $(CONFIGURATION)
 
 .PHONY: compare-amqp
-compare-amqp: server ## sends 1,000 sequences of AMQP methods to the node and to RabbitMQ, and prints the differences; ARGS="--nodes 3"
+compare-amqp: server ## Compare the responses to 1,000 AMQP method sequences with RabbitMQ; ARGS="--nodes 3"
 	@$(RUN) --project tests/LogCluster.AmqpComparison -- $(ARGS)
 
 .PHONY: frameworks
-frameworks: server tests/frameworks/node_modules/.package-lock.json ## runs five frameworks for RabbitMQ on three nodes, on RabbitMQ, and while nodes are killed; ARGS="celery kills"
+frameworks: server tests/frameworks/node_modules/.package-lock.json ## Test five RabbitMQ frameworks against three nodes, against RabbitMQ, and during node failures; ARGS="celery kills"
 	@src/packaging/install frameworks
 	@$(DOTNET) run -c $(CONFIGURATION) --project tests/frameworks -- $(ARGS)
 
-bench: setup-test server logctl ## runs the benchmark's workloads for 15 minutes, also on Apache Kafka if the tests find it; see bench/RESULTS.md
+bench: setup-test server logctl ## Run the benchmarks for 15 minutes, also against Apache Kafka if installed; see bench/RESULTS.md
 	@bench/run $(ARGS)
 
 $(CSHARPIER):
 	@$(DOTNET) tool install csharpier --version $(CSHARPIER_VERSION) --tool-path $(@D) >/dev/null
 
-lint: $(CSHARPIER) $(NODE_MODULES) ## checks formatting and terminology; every build checks the code style
+lint: $(CSHARPIER) $(NODE_MODULES) ## Check formatting and terminology; every build checks the code style
 	@dotnet test tests/LogCluster.Architecture.Tests -c Release $(if $(BUILT),--no-build) -v quiet --filter TidinessTests.Texts
 	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests docs
 	@cd $(APP) && npm run --silent check
@@ -210,17 +210,17 @@ lint: $(CSHARPIER) $(NODE_MODULES) ## checks formatting and terminology; every b
 	@PATH=$$PATH:$(CURDIR)/artifacts/actionlint/bin; \
 	  if command -v actionlint >/dev/null; then actionlint; else echo "The workflows are not checked: install actionlint or micromamba."; fi
 
-format: $(CSHARPIER) $(NODE_MODULES) ## formats the code
+format: $(CSHARPIER) $(NODE_MODULES) ## Format the code
 	@$(CSHARPIER) format --no-msbuild-check src tests bench chaos-tests docs
 	@cd tests/console && npm run --silent format -- --write
 
-cover: ## measures the line coverage of the unit tests, in artifacts/coverage
+cover: ## Measure unit test line coverage in artifacts/coverage
 	@tests/setup/cover $(UNIT_TESTS)
 
-ci: ## runs everything that must pass before a change lands
+ci: ## Run all required pre-merge checks
 	@tests/setup/ci
 
-ci-long: ## as ci, with the tests that take minutes each, more seeds, and an hour of odd requests to three nodes
+ci-long: ## Run ci plus the long tests, more seeds, and an hour of request fuzzing on three nodes
 	@$(MAKE) --no-print-directory site
 	@LONG=yes SEEDS=$(SEEDS) tests/setup/ci
 	@$(MAKE) --no-print-directory fuzz BUILT=yes SECONDS_TO_FUZZ=3600 ARGS="--nodes 3"
