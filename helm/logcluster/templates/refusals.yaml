@@ -132,7 +132,7 @@
 {{- /* A stopped cluster has its number of nodes only in the annotation. */}}
 {{- if lt (int .Values.replicas) (int ($installed.spec.replicas | default (dig "metadata" "annotations" "logcluster/replicas" 0 $installed))) }}
 {{- if lt (int .Values.replicas) 3 }}
-{{- fail "The cluster cannot shrink below three nodes, because its topics have a replication factor of 3. Install a separate, smaller cluster, and copy the topics." }}
+{{- fail "The cluster cannot shrink below three nodes, because its topics have a replication factor of 3. Set replicas to at least 3, or install a separate, smaller cluster and copy the topics." }}
 {{- end }}
 {{- if or .Values.stopped (not $installed.status.readyReplicas) }}
 {{- fail "No node is ready, so partitions cannot be reassigned for a scale-down. Start the cluster before you reduce replicas." }}
