@@ -115,7 +115,7 @@ public sealed class ReferencePageTests
 
             Each line names its area and its event, as in `[node 1001]`. An id never changes its meaning, so alerts may rely on it.
             In the JSON format each name in braces is a field, and Duration is in milliseconds.
-            [Monitor](../operate/monitor.md#logging-log-level-and-json-format) shows how to
+            [Monitor](../operate/monitor.md#logging-log-files-log-level-and-json-format) shows how to
             choose the format and the levels.
             """;
         ReferencePage.Check(
