@@ -1,5 +1,6 @@
 using System.Text;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Simulation.Net;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
@@ -102,6 +103,51 @@ public sealed class LargeMessageTests
             await filling;
             Assert.Equal(bodies, await channel.DrainAsync("scans"));
             await ExpectReleasedAsync(cluster, (leader % 3) + 1);
+        });
+    }
+
+    [Fact]
+    public void Pipelined_batches_are_not_duplicated_when_their_leader_trims_them_and_restarts()
+    {
+        using var cluster = AmqpNodes.Three(("amqp.keep.ms", "0"));
+        var (links, bodies) = (cluster.World.Links, Bodies(4, 150_000));
+        cluster.RunAmqp(1, channel => channel.DeclareAsync("scans"));
+        var topic = cluster.Image.FindTopic("scans-queue")!;
+        var leader = topic.Partitions[0].Leader.Value;
+        var frontend = Enumerable.Range(1, 3).First(id => id != leader && id != cluster.ActiveController());
+        int[] others = [.. Enumerable.Range(1, 3).Except([frontend])];
+        cluster.RunAmqp(frontend, async channel =>
+        {
+            await channel.FillAsync("scans", bodies[0]);
+
+            // Three batches are committed, but the frontend receives no response and cannot retry.
+            links.Block($"node{leader}", $"node{frontend}");
+            links.Firewall = (from, to) =>
+                from == $"node{frontend}" && to.Port == TestCluster.BrokerPort ? FirewallAction.Drop : FirewallAction.Accept;
+            _ = channel.FillAsync("scans", bodies[1..]);
+            await cluster.Delay(TimeSpan.FromSeconds(90));
+            Assert.Equal(bodies, await (await cluster.OpenAmqpAsync(leader)).DrainAsync("scans"));
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+        });
+        foreach (var id in others)
+        {
+            var replica = cluster.Node(id).Replicas!.Partitions.Find(topic.Id, 0)!;
+            var wallClockMs = cluster.ClientTime.GetUtcNow().ToUnixTimeMilliseconds();
+            replica.Log.Roll(wallClockMs);
+            replica.DeleteOldSegments(wallClockMs);
+            Assert.Equal(0, replica.Log.SizeBytes);
+            cluster.Stop(id);
+        }
+
+        links.OpenAll();
+        Task[] starts = [.. others.Select(cluster.Begin)];
+        cluster.Run(() => Task.WhenAll(starts));
+        links.Firewall = (_, _) => FirewallAction.Accept;
+        cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(30)));
+        cluster.RunAmqp(frontend, async channel =>
+        {
+            await channel.FillAsync("scans", "last");
+            Assert.Equal(["last"], await channel.DrainAsync("scans"));
         });
     }
 

@@ -59,6 +59,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
         return new(batches, request.Acks, request.TransactionalId, context.Version, context.RequestBytes)
         {
             OnBehalfOf = Caller.TryParse(request.OnBehalfOf),
+            IsPipelined = request.IsPipelined,
             LeavesHeadroom = request.LeavesHeadroom,
         };
     }

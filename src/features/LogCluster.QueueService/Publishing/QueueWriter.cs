@@ -250,7 +250,10 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
 
         if (_producerId is not { } producerId)
             return null;
-        var error = await FinishAsync(await StartAsync(topic, batch, producerId, _sequence, await AcquireAsync(batch)));
+        attempt = await StartAsync(topic, batch, producerId, _sequence, await AcquireAsync(batch));
+        var error = await FinishAsync(attempt);
+        if (error == ErrorCode.OutOfOrderSequenceNumber)
+            error = await ConfirmBySuccessorAsync(topic, attempt);
         if (error == ErrorCode.None)
             return (batch.Count, "");
 
@@ -289,7 +292,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
         var error = await attempt.Result;
         if (error == ErrorCode.None)
         {
-            (_undecided, _sequence, _committed) = (null, _sequence + attempt.Batch.Count, (attempt.Epoch, attempt.SentMs));
+            OnCommitted(attempt);
             return error;
         }
 
@@ -298,6 +301,28 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
             await later.Result;
         return error;
     }
+
+    /// <summary>
+    /// Determines whether a batch with a sequence error is committed, by retrying the batches that were sent behind it. A log that was
+    /// trimmed and reopened recognizes only the producer's last batch. Sequences have no gaps, so that batch proves all earlier ones.
+    /// </summary>
+    private async ValueTask<ErrorCode> ConfirmBySuccessorAsync(TopicImage topic, Attempt rejected)
+    {
+        foreach (var later in _ahead)
+        {
+            var retry = await StartAsync(topic, later.Batch, later.ProducerId, later.Sequence, await AcquireAsync(later.Batch));
+            var error = await retry.Result;
+            if (error == ErrorCode.None)
+                OnCommitted(rejected);
+            if (error == ErrorCode.None || error.IsRetriable())
+                return error;
+        }
+
+        return ErrorCode.OutOfOrderSequenceNumber;
+    }
+
+    private void OnCommitted(Attempt attempt) =>
+        (_undecided, _sequence, _committed) = (null, _sequence + attempt.Batch.Count, (attempt.Epoch, attempt.SentMs));
 
     private async ValueTask SendAheadAsync(Attempt oldest)
     {
@@ -385,7 +410,12 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
                 MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
             var leavesHeadroom = Forwards || batch[0].Message.Bytes.Length > LargeMessageBytes;
             return await Node.Writes.WriteAsNodeAsync(
-                new(topic, partition, builder.Build(), IsAbandoned: () => false) { LeavesHeadroom = leavesHeadroom, IsLocal = true }
+                new(topic, partition, builder.Build(), IsAbandoned: () => false)
+                {
+                    LeavesHeadroom = leavesHeadroom,
+                    IsLocal = true,
+                    IsPipelined = sequence > _sequence,
+                }
             );
         }
         finally

@@ -66,6 +66,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length)
         {
             LeavesHeadroom = batch.LeavesHeadroom,
+            IsPipelined = batch.IsPipelined,
             IsLocal = batch.IsLocal,
         };
         await local.AppendPaidAsync(sender, call);
@@ -84,6 +85,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
                 new() { TopicId = batch.Topic.Id, PartitionData = [new() { Index = batch.Partition, Records = new(batch.Bytes) }] },
             ],
             OnBehalfOf = $"{sender?.Caller}",
+            IsPipelined = batch.IsPipelined,
             LeavesHeadroom = batch.LeavesHeadroom,
         };
         using var response = await router.SendAsync(leader, request, ProduceVersion);
@@ -98,6 +100,9 @@ public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> B
 {
     /// <inheritdoc cref="ProduceCall.LeavesHeadroom"/>
     public bool LeavesHeadroom { get; init; }
+
+    /// <inheritdoc cref="ProduceCall.IsPipelined"/>
+    public bool IsPipelined { get; init; }
 
     /// <summary>The caller has just built the batch, so a leader in this process does not verify its checksum.</summary>
     public bool IsLocal { get; init; }

@@ -8,6 +8,7 @@ using LogCluster.Node.Authorization;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
+using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using LogCluster.Rules;
 
@@ -205,6 +206,8 @@ public sealed class ProduceService(
             return ProduceResult.Refused(beyondLimit.Code, beyondLimit.Message);
         if (call.LeavesHeadroom && !headroom.Admits(partition))
             return ProduceResult.Refused(ErrorCode.KafkaStorageError);
+        if (call.IsPipelined && HasUnknownProducer(partition, batch))
+            return ProduceResult.Refused(partition.IsLeader ? ErrorCode.UnknownProducerId : ErrorCode.NotLeaderOrFollower);
         var verification = transaction?.VerificationOf(partition.TopicPartition);
         var check = partition.Settings.Schemas is { } demand
             ? batch.PausedCheck ?? schemas.CheckFor(topic, demand, call.Writer.Author)
@@ -237,6 +240,10 @@ public sealed class ProduceService(
         return result;
     }
 
+    private static bool HasUnknownProducer(Partition partition, ProducedBatch batch) =>
+        RecordBatchHeader.TryRead(batch.Records.Memory.Span, out var header) == BatchReadStatus.Complete
+        && partition.Log.FindProducer(header.ProducerId) is null;
+
     /// <summary>
     /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka treats it as unwritten and merges it with later
     /// records. The next leader refuses such a batch, and librdkafka then writes the records again under another epoch.
@@ -256,6 +263,9 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     /// <summary>The <see cref="DiskHeadroom"/> may refuse the records with KAFKA_STORAGE_ERROR.</summary>
     public bool LeavesHeadroom { get; init; }
+
+    /// <summary>Earlier batches are in flight. A log that cannot check the sequence responds with UNKNOWN_PRODUCER_ID.</summary>
+    public bool IsPipelined { get; init; }
 
     /// <inheritdoc cref="RoutedBatch.IsLocal"/>
     internal bool IsLocal { get; init; }
