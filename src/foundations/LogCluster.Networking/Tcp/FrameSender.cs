@@ -32,6 +32,8 @@ internal sealed class FrameSender(IByteTransport transport)
     /// <summary>The bytes sent so far. It can be read from any thread.</summary>
     public long SentBytes => Volatile.Read(ref _sentBytes);
 
+    private int TurnBytesLeft => EventLoop.BytesPerTurnMax - _bytesInTurn;
+
     /// <param name="hasMore">The end of the frame may wait for the next one.</param>
     public ValueTask SendAsync(WireWriter frame, bool hasMore) =>
         frame.TotalLength == frame.Position && _filled == 0 && !hasMore
@@ -85,7 +87,7 @@ internal sealed class FrameSender(IByteTransport transport)
                 {
                     if (TryBeginTurn())
                         await Task.Yield();
-                    position += Count(await files.SendAsync(file, position, (int)Math.Min(end - position, EventLoop.BytesPerTurnMax)));
+                    position += Count(await files.SendAsync(file, position, (int)Math.Min(end - position, TurnBytesLeft)));
                 }
             }
             finally
@@ -125,7 +127,7 @@ internal sealed class FrameSender(IByteTransport transport)
         {
             if (TryBeginTurn())
                 await Task.Yield();
-            var part = memory[..Math.Min(memory.Length, EventLoop.BytesPerTurnMax)];
+            var part = memory[..Math.Min(memory.Length, TurnBytesLeft)];
             memory = memory[Count(await transport.SendAsync(part, hasMore))..];
         }
     }
@@ -133,7 +135,7 @@ internal sealed class FrameSender(IByteTransport transport)
     /// <summary>Returns true if the current turn is used up. The caller then yields to other connections.</summary>
     private bool TryBeginTurn()
     {
-        if (_bytesInTurn < EventLoop.BytesPerTurnMax)
+        if (TurnBytesLeft > 0)
             return false;
         _bytesInTurn = 0;
         return true;

@@ -256,7 +256,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
                 }
 
                 var read = _receiver.Receive(
-                    destination.Span.Slice(filled, Math.Min(destination.Length - filled, EventLoop.BytesPerTurnMax))
+                    destination.Span.Slice(filled, Math.Min(destination.Length - filled, EventLoop.BytesPerTurnMax - _bytesInTurn))
                 );
                 if (read == IByteTransport.NotReady)
                 {
