@@ -151,6 +151,19 @@ public sealed class LargeMessageTests
         });
     }
 
+    [Fact]
+    public void Idle_buffers_are_reported_in_their_budget_until_they_are_trimmed()
+    {
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            await channel.FillAsync(await channel.DeclareAsync("scans"), Bodies(1, 300_000));
+            Assert.InRange(broker.Meters.Read("logcluster.budget.taken", "idle message buffers"), 300_000, 1_000_000);
+            await Task.Delay(TimeSpan.FromSeconds(35), broker.ClientTime);
+            Assert.Equal(0, broker.Meters.Read("logcluster.budget.taken", "idle message buffers"));
+        });
+    }
+
     private static List<string> Bodies(int count, int bytes) =>
         [.. Enumerable.Range(0, count).Select(seed => new Random(seed).GetHexString(bytes))];
 

@@ -54,6 +54,14 @@ public sealed class BodyPoolTests
     }
 
     [Fact]
+    public void A_full_idle_budget_drops_arrays_without_reporting_a_shortage()
+    {
+        Enumerable.Range(0, 5).Select(_ => _pool.Rent(900_000)).ToList().ForEach(body => BodyPool.Release(body));
+        Assert.InRange(_pool.Idle.UsedBytes, 1_800_000, _pool.Idle.LimitBytes);
+        Assert.Equal(0, _pool.Idle.ShortageCount);
+    }
+
+    [Fact]
     public void A_frame_references_a_body_until_it_is_disposed()
     {
         var (random, bytes) = (new Random(1), new byte[100_000]);

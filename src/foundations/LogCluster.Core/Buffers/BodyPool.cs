@@ -24,12 +24,14 @@ public sealed class BodyPool(long idleBytesMax)
 
     /// <summary>The idle arrays in order of their return, each with the number of trims before that.</summary>
     private readonly List<(byte[] Array, long TrimCount)> _idle = [];
-    private long _idleBytes;
     private long _trimCount;
     private long _leasedBytes;
 
     /// <summary>The smallest pooled size. Smaller arrays stay off the large object heap, and are cheap to collect.</summary>
     public int PooledBytesMin { get; } = Knob.Of(64 << 10);
+
+    /// <summary>The budget for arrays that await reuse. When it is full, the pool drops the oldest arrays, so nothing waits.</summary>
+    public MemoryBudget Idle { get; } = new("idle message buffers", idleBytesMax);
 
     /// <summary>The total size of the arrays that have unreleased leases.</summary>
     public long LeasedBytes => Volatile.Read(ref _leasedBytes);
@@ -98,7 +100,7 @@ public sealed class BodyPool(long idleBytesMax)
     {
         var array = _idle[index].Array;
         _idle.RemoveAt(index);
-        _idleBytes -= array.Length;
+        Idle.Release(array.Length);
         return array;
     }
 
@@ -106,12 +108,14 @@ public sealed class BodyPool(long idleBytesMax)
     {
         BytePool.OnLoanEnded(array);
         Interlocked.Add(ref _leasedBytes, -array.Length);
+        if (array.Length > Idle.LimitBytes)
+            return;
         lock (_idle)
         {
-            _idle.Add((array, _trimCount));
-            _idleBytes += array.Length;
-            while (_idleBytes > idleBytesMax || _idle.Count > IdleCountMax)
+            while (array.Length > Idle.FreeBytes || _idle.Count == IdleCountMax)
                 RemoveIdle(0);
+            if (Idle.TryAcquire(array.Length))
+                _idle.Add((array, _trimCount));
         }
     }
 

@@ -109,6 +109,7 @@ public sealed record NodeBudgets(
             AmqpDeliveries,
             AmqpTemporary,
             AmqpObjects,
+            Bodies.Idle,
             Downloads,
             Backup,
             Schemas,
