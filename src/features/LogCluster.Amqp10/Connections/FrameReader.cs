@@ -38,17 +38,18 @@ internal sealed class FrameReader(Amqp10Connection connection, Action<ClientFram
         if (_incompleteBytes > 2L * IncomingDelivery.BytesMax)
             throw new AmqpException(ReplyCode.ResourceError, "the connection has too many bytes in incomplete deliveries");
         var key = (frame.Channel, frame.Handle = transfer.Handle);
-        var delivery = _incomplete.GetValueOrDefault(key) ?? new(transfer, connection.Inbound);
+        var delivery = _incomplete.GetValueOrDefault(key) ?? new(transfer, connection.Inbound.Bodies, connection.Inbound.TransferBudget);
         if (transfer.DeliveryId is { } id && id != delivery.Transfer.DeliveryId)
             throw Errors.IllegalState($"delivery {id} began before delivery {delivery.Transfer.DeliveryId} on its link was complete");
-        var admitting = connection.Inbound.AdmitTransferAsync(payload.Length + IncomingDelivery.FrameOverheadBytes, _incompleteBytes);
+        var memoryBytes = delivery.MemoryBytesFor(transfer, payload, mayReserve: _incomplete.Count == 0);
+        var admitting = memoryBytes > 0 ? connection.Inbound.AdmitTransferAsync(memoryBytes, _incompleteBytes) : default;
 
         // Waiting for memory is not the client's fault.
         if (!admitting.IsCompleted)
             Deadline.Stop();
         await admitting;
         _incompleteBytes -= delivery.MemoryBytes;
-        delivery.Add(transfer, payload.Span);
+        delivery.Add(transfer, payload.Span, memoryBytes);
         if (transfer is { HasMore: true, IsAborted: false })
         {
             _incomplete[key] = delivery;

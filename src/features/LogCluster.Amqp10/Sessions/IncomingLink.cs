@@ -99,7 +99,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
             {
                 if (delivery.Transfer is not { Format: 0, HasState: false })
                     throw Errors.Unsupported("custom message formats, resumed deliveries or transactional transfers");
-                var (sections, body) = MessageSections.Split(delivery.Join());
+                var (sections, body) = MessageSections.Split(await delivery.JoinAsync());
                 await ProcessAsync(delivery.Transfer, sections, body);
             }
             catch (AmqpException e)

@@ -60,7 +60,7 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
             throw Errors.Unsupported("x-opt-delivery-time; publish with x-delay to an exchange of the type x-delayed-message");
         var address = _target ?? AddressOf(sections);
         await _publisher.ReserveAsync(address, sections.Bytes.Length + body.Length);
-        var isRouted = _publisher.Publish(address, new(sections.Bytes), body.Span);
+        var isRouted = _publisher.Publish(address, new(sections.Bytes), body);
         _unconfirmed.Enqueue((transfer, isRouted));
         if (!isRouted && _target is { Kind: not AddressKind.Exchange })
             Fail(Errors.Deleted(Address));

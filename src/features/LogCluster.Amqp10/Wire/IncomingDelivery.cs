@@ -1,19 +1,36 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp10.Wire;
 
-/// <summary>A message from a client, assembled from its transfer frames. It holds their memory until it is disposed.</summary>
-internal sealed class IncomingDelivery(Transfer first, InboundLimiter memory) : IDisposable
+/// <summary>
+/// A message from a client, assembled from its transfer frames. The first frame usually announces the body size, so all frames are copied
+/// into one buffer, which then becomes the published message. It holds its memory until it is disposed.
+/// </summary>
+internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudget budget) : IDisposable
 {
     /// <summary>The advertised max-message-size.</summary>
     public const int BytesMax = AmqpMessage.BodyBytesMax + MessageProperties.BytesMax;
 
-    /// <summary>The memory charged for each frame in addition to its payload, so that empty frames are not free.</summary>
-    public const int FrameOverheadBytes = 192;
+    /// <summary>The memory charged for each buffer in addition to its size, so that empty deliveries are not free.</summary>
+    private const int BufferOverheadBytes = 192;
 
-    private readonly List<ReadOnlyMemory<byte>> _frames = new(capacity: 1);
+    /// <summary>The space after an announced body, for a footer.</summary>
+    private const int FooterBytes = 1 << 10;
+
+    /// <summary>The space before a large payload, so that the message head, which includes the footer, fits before the body.</summary>
+    private const int HeadroomBytes = 2 * FooterBytes;
+
+    /// <summary>The size up to which further buffers double, and the most bytes that a join copies in one turn.</summary>
+    private const int StepBytes = Amqp10Framing.FrameBytesMax;
+
+    /// <summary>The number of sections up to and including the first body section.</summary>
+    private const int LeadingSectionsMax = 6;
+
+    private readonly List<Memory<byte>> _buffers = new(capacity: 1);
+
+    /// <summary>The unused end of the last buffer.</summary>
+    private Memory<byte> _free;
 
     /// <summary>The fields of the first frame, with the flags of the later ones.</summary>
     public Transfer Transfer { get; private set; } = first;
@@ -25,41 +42,91 @@ internal sealed class IncomingDelivery(Transfer first, InboundLimiter memory) : 
 
     public bool IsTooLarge => SizeBytes > BytesMax;
 
-    /// <summary>Adds a frame, and takes over the memory that was admitted for its payload and overhead.</summary>
-    public void Add(Transfer transfer, ReadOnlySpan<byte> payload)
+    /// <summary>Returns the memory that must be admitted before a frame is added; 0 if the frame fits the last buffer.</summary>
+    /// <param name="mayReserve">Whether the delivery may hold memory for its whole announced size.</param>
+    public int MemoryBytesFor(Transfer transfer, ReadOnlyMemory<byte> payload, bool mayReserve)
+    {
+        var missingBytes = payload.Length - _free.Length;
+        if (missingBytes <= 0 && _buffers.Count > 0)
+            return 0;
+        var expectedBytes =
+            !transfer.HasMore ? 0
+            : SizeBytes == 0 && mayReserve ? AnnouncedBytesOf(payload)
+            : (int)Math.Min(SizeBytes, StepBytes);
+        return BufferOverheadBytes + Math.Max(missingBytes, expectedBytes);
+    }
+
+    /// <summary>Adds a frame, and takes over the memory that was admitted according to <see cref="MemoryBytesFor"/>.</summary>
+    public void Add(Transfer transfer, ReadOnlySpan<byte> payload, int admittedBytes)
     {
         Transfer = Transfer with { IsSettled = Transfer.IsSettled || transfer.IsSettled, IsAborted = transfer.IsAborted };
-        _frames.Add(memory.Bodies.Copy(payload));
-        (SizeBytes, MemoryBytes) = (SizeBytes + payload.Length, MemoryBytes + payload.Length + FrameOverheadBytes);
+        (SizeBytes, MemoryBytes) = (SizeBytes + payload.Length, MemoryBytes + admittedBytes);
+        if (admittedBytes > 0)
+        {
+            payload[.._free.Length].CopyTo(_free.Span);
+            payload = payload[_free.Length..];
+            _free = Rent(admittedBytes - BufferOverheadBytes);
+            _buffers.Add(_free);
+        }
+
+        payload.CopyTo(_free.Span);
+        _free = _free[payload.Length..];
         if (IsTooLarge)
             Dispose();
     }
 
-    /// <summary>Returns the payload in one piece, which is valid until the delivery is disposed.</summary>
-    public ReadOnlyMemory<byte> Join()
+    /// <summary>Returns the payload in one piece, which is valid until the delivery is disposed. A large copy takes several turns.</summary>
+    public async ValueTask<ReadOnlyMemory<byte>> JoinAsync()
     {
-        if (_frames.Count > 1)
+        _buffers[^1] = _buffers[^1][..^_free.Length];
+        _free = default;
+        if (_buffers is [var only])
+            return only;
+        var (whole, position) = (Rent((int)SizeBytes), 0);
+        foreach (var buffer in _buffers)
         {
-            var (whole, position) = (memory.Bodies.Rent((int)SizeBytes), 0);
-            foreach (var frame in _frames)
+            for (var start = 0; start < buffer.Length; start += StepBytes)
             {
-                frame.CopyTo(whole[position..]);
-                position += frame.Length;
-                BodyPool.Release(frame);
+                if (SizeBytes > StepBytes)
+                    await Task.Yield();
+                buffer[start..Math.Min(buffer.Length, start + StepBytes)].CopyTo(whole[(position + start)..]);
             }
 
-            _frames.Clear();
-            _frames.Add(whole);
+            position += buffer.Length;
+            BodyPool.Release(buffer);
         }
 
-        return _frames[0];
+        _buffers.Clear();
+        _buffers.Add(whole);
+        return whole;
     }
 
     public void Dispose()
     {
-        _frames.ForEach(BodyPool.Release);
-        _frames.Clear();
-        memory.TransferBudget.Release(MemoryBytes);
+        _buffers.ForEach(static buffer => BodyPool.Release(buffer));
+        _buffers.Clear();
+        _free = default;
+        budget.Release(MemoryBytes);
         MemoryBytes = 0;
     }
+
+    /// <summary>Estimates the payload size from the sections that begin in the first frame. Returns 0 if they give no valid size.</summary>
+    private static int AnnouncedBytesOf(ReadOnlyMemory<byte> start)
+    {
+        try
+        {
+            var end = 0L;
+            for (var i = 0; i < LeadingSectionsMax && end < start.Length; i++)
+                end += ValueReader.AnnouncedSizeOf(start[(int)end..]);
+            return end <= BytesMax ? (int)end + FooterBytes : 0;
+        }
+        catch (AmqpException)
+        {
+            // The frame may end within a section header. The complete message is validated later.
+            return 0;
+        }
+    }
+
+    private Memory<byte> Rent(int bytes) =>
+        bytes < pool.PooledBytesMin ? new byte[bytes] : pool.Rent(HeadroomBytes + bytes)[HeadroomBytes..];
 }

@@ -71,15 +71,14 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         await Session.WaitForTopologyAsync();
     }
 
-    /// <summary>Publishes a copy of a message, which is confirmed later. Returns false if it is unroutable.</summary>
-    public bool Publish(LinkAddress address, MessageProperties properties, ReadOnlySpan<byte> body)
+    /// <summary>Publishes a message, which is confirmed later. Returns false if it is unroutable.</summary>
+    /// <param name="body">Borrowed. If it is pooled, the bytes before it may be overwritten.</param>
+    public bool Publish(LinkAddress address, MessageProperties properties, ReadOnlyMemory<byte> body)
     {
         var names = RouteOf(address);
         if (names != _route.Names)
             _route = (names, AmqpMessage.RouteOf(names.Exchange, names.Key));
-        var bytes = AmqpMessage.Allocate(_route.Encoded, properties.Bytes.Span, body.Length, Session.Node.Budgets.Bodies);
-        body.CopyTo(bytes.Span[^body.Length..]);
-        var message = new AmqpMessage(bytes);
+        var message = AmqpMessage.Of(_route.Encoded, properties, body: []).PrependTo(body, Session.Node.Budgets.Bodies);
         var isMandatory = address.Kind == AddressKind.Exchange || names.Exchange.Length == 0;
         Budget.Charge(message.MemoryBytes);
         ReleaseReservation();

@@ -44,6 +44,19 @@ public sealed class BodyPool(long idleBytesMax)
             ? lease.Share().Memory.Slice(start, length)
             : bytes;
 
+    /// <summary>
+    /// Extends bytes backwards within their array, under a new lease. The caller must own the preceding bytes. Returns null if there are
+    /// too few, or if the result would retain a much larger array.
+    /// </summary>
+    public static Memory<byte>? TryRetainWithPrefix(ReadOnlyMemory<byte> bytes, int prefixBytes)
+    {
+        if (!MemoryMarshal.TryGetMemoryManager<byte, Lease>(bytes, out var lease, out var start, out var length))
+            return null;
+        if (start < prefixBytes || lease.GetSpan().Length > 2L * length)
+            return null;
+        return lease.Share().Memory[(start - prefixBytes)..(start + length)];
+    }
+
     /// <summary>Releases the lease that these bytes belong to. The last release returns the array to its pool.</summary>
     public static void Release(ReadOnlyMemory<byte> bytes)
     {

@@ -125,6 +125,15 @@ public readonly record struct AmqpMessage(ReadOnlyMemory<byte> Bytes)
         return new(bytes);
     }
 
+    /// <summary>Like <see cref="WithBody"/>, but avoids the copy by overwriting the bytes before a pooled body if the head fits.</summary>
+    public AmqpMessage PrependTo(ReadOnlyMemory<byte> body, BodyPool pool)
+    {
+        if (BodyPool.TryRetainWithPrefix(body, HeadBytes) is not { } bytes)
+            return WithBody(body.Span, pool);
+        Head.CopyTo(bytes);
+        return new(bytes);
+    }
+
     public AmqpMessage With(MessageProperties properties) => Of(Route, properties, Body.Span, Origin);
 
     /// <summary>Returns the routing key and, unless dead-lettering replaced that key, the keys in the CC header.</summary>

@@ -38,6 +38,15 @@ public struct ValueReader
 
     public static AmqpException Malformed(string reason) => new(ReplyCode.SyntaxError, reason);
 
+    /// <summary>Returns the encoded size of the value that begins with these bytes. Its data may be incomplete.</summary>
+    public static long AnnouncedSizeOf(ReadOnlyMemory<byte> start)
+    {
+        var position = 0;
+        var (code, _) = ReadConstructor(start, ref position);
+        var length = ReadAnnouncedLength(start.Span, code, ref position);
+        return position + length;
+    }
+
     /// <summary>Reads the next value. Returns a null value at the end, because a list may omit its trailing null fields.</summary>
     public TypedValue Next()
     {
@@ -92,6 +101,12 @@ public struct ValueReader
     /// <summary>Returns the length of a value's data, and skips its size field.</summary>
     private static int ReadLength(ReadOnlySpan<byte> bytes, FormatCode code, ref int position)
     {
+        var length = ReadAnnouncedLength(bytes, code, ref position);
+        return length > bytes.Length - position ? throw Truncated() : (int)length;
+    }
+
+    private static long ReadAnnouncedLength(ReadOnlySpan<byte> bytes, FormatCode code, ref int position)
+    {
         var sizeBytes = TypedValue.SizeBytesOf(code);
         if (sizeBytes > bytes.Length - position)
             throw Truncated();
@@ -109,7 +124,7 @@ public struct ValueReader
         };
         position += sizeBytes;
         var lacksCount = code >= FormatCode.List8 && length < sizeBytes;
-        return length > bytes.Length - position || lacksCount ? throw Truncated() : (int)length;
+        return lacksCount ? throw Truncated() : length;
     }
 
     private static AmqpException UnknownCode(FormatCode code) => Malformed($"the format code 0x{(byte)code:x2} is invalid here");
