@@ -6,7 +6,7 @@ namespace LogCluster.Core;
 
 /// <summary>
 /// Lends byte arrays. Huge ones bypass the pool, which would keep several of each size for each thread and processor: six requests of 62 MB
-/// left a node at 730 MB. Thread-safe.
+/// left a node at 730 MB. They are reused through weak references, which retain no memory. Thread-safe.
 /// <para>
 /// Tests set the runtime switch <c>LogCluster.PoisonsMemory</c>. Memory is then overwritten when its loan ends, so that code which still
 /// uses it fails at once, and not only when somebody else happens to write there.
@@ -17,20 +17,29 @@ public static class BytePool
     /// <summary>The largest array that the pool keeps. The usual responses to followers are smaller.</summary>
     private const int PooledBytesMax = 16 << 20;
 
+    /// <summary>Huge arrays are multiples of this size, so that similar requests can reuse them.</summary>
+    private const int HugeStepBytes = 256 << 10;
+
+    private const int HugeCountMax = 16;
+
     /// <summary>Negative as a length, and the start of no valid varint, magic or UTF-8.</summary>
     private const byte Poison = 0xDD;
 
     private static readonly bool PoisonsMemory = AppContext.TryGetSwitch("LogCluster.PoisonsMemory", out var isOn) && isOn;
 
+    /// <summary>The returned huge arrays, oldest first. The next full garbage collection frees them.</summary>
+    private static readonly List<WeakReference<byte[]>> Huge = [];
+
     /// <summary>An array with any content, which may be longer. The caller returns it.</summary>
-    public static byte[] Rent(int bytesMin) =>
-        bytesMin > PooledBytesMax ? GC.AllocateUninitializedArray<byte>(bytesMin) : ArrayPool<byte>.Shared.Rent(bytesMin);
+    public static byte[] Rent(int bytesMin) => bytesMin > PooledBytesMax ? RentHuge(bytesMin) : ArrayPool<byte>.Shared.Rent(bytesMin);
 
     /// <summary>Does nothing for an empty array.</summary>
     public static void Return(byte[] array)
     {
         OnLoanEnded(array);
-        if (array.Length is > 0 and <= PooledBytesMax)
+        if (array.Length > PooledBytesMax)
+            ReturnHuge(array);
+        else if (array.Length > 0)
             ArrayPool<byte>.Shared.Return(array);
     }
 
@@ -39,5 +48,32 @@ public static class BytePool
     {
         if (PoisonsMemory)
             lent.Fill(Poison);
+    }
+
+    private static byte[] RentHuge(int bytesMin)
+    {
+        var length = (int)Math.Min(((bytesMin / HugeStepBytes) + 1L) * HugeStepBytes, Math.Max(bytesMin, Array.MaxLength));
+        lock (Huge)
+        {
+            for (var i = Huge.Count - 1; i >= 0; i--)
+            {
+                if (!Huge[i].TryGetTarget(out var array) || array.Length != length)
+                    continue;
+                Huge.RemoveAt(i);
+                return array;
+            }
+        }
+
+        return GC.AllocateUninitializedArray<byte>(length);
+    }
+
+    private static void ReturnHuge(byte[] array)
+    {
+        lock (Huge)
+        {
+            if (Huge.Count == HugeCountMax)
+                Huge.RemoveAt(0);
+            Huge.Add(new(array));
+        }
     }
 }

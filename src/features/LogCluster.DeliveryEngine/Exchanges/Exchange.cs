@@ -307,6 +307,17 @@ internal sealed class Exchange
         return hasRead;
     }
 
+    /// <summary>Passes a record to the dispatcher, which only borrows the value because it stores messages encoded.</summary>
+    private bool TryAccept(in RecordView record)
+    {
+        using var value = new PooledBuffer(record.Value.Span.Length);
+        record.Value.Span.CopyTo(value.Span);
+        var message = ExchangeMessages.CopyOf(record, withValue: false);
+        if (record.Value.HasValue)
+            message.Value = value.Memory;
+        return _dispatcher.TryAccept(message, record.TimestampMs);
+    }
+
     private bool TryAcceptAll(in RecordBatchView batch)
     {
         using var records = new RecordReader(batch);
@@ -316,7 +327,7 @@ internal sealed class Exchange
                 continue;
             if (_context.IsTurnFull)
                 return false;
-            if (!_dispatcher.TryAccept(ExchangeMessages.CopyOf(records.Current), records.Current.TimestampMs))
+            if (!TryAccept(records.Current))
                 return false;
             State.Position = records.Current.Offset + 1;
         }

@@ -249,19 +249,20 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
     /// which archives them. If the records are less than half of their batches, the member gets excerpts instead.
     /// </summary>
-    public RecordData? Read(Acquisition acquisition) => Read(acquisition.Records, acquisition.SizeBytes);
+    public RecordData? Read(Acquisition acquisition) => Read(acquisition.Records, acquisition.SizeBytes, allowsExcerpts: true);
 
     /// <summary>The same for any records, in ascending order.</summary>
-    public RecordData? Read(List<OpenRecord> records) =>
-        Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes));
+    /// <param name="allowsExcerpts">False always returns whole batches.</param>
+    public RecordData? Read(List<OpenRecord> records, bool allowsExcerpts = true) =>
+        Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes), allowsExcerpts);
 
     /// <param name="batchBytes">The size of their batches.</param>
-    private RecordData? Read(List<OpenRecord> wanted, int batchBytes)
+    private RecordData? Read(List<OpenRecord> wanted, int batchBytes, bool allowsExcerpts)
     {
         try
         {
             var usedBytes = wanted.Sum(record => (double)record.Batch.SizeBytes / record.Batch.OffsetCount);
-            if (2 * usedBytes < batchBytes && ReadExcerpts(wanted, batchBytes) is { } few)
+            if (allowsExcerpts && 2 * usedBytes < batchBytes && ReadExcerpts(wanted, batchBytes) is { } few)
                 return few;
             return ReadWhole(wanted, batchBytes);
         }

@@ -87,7 +87,8 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
     public (T Blob, int SizeBytes, long FirstOffset)? Read<T>(long address)
         where T : class, IMessage<T>
     {
-        var fragments = new Stack<byte[]>();
+        using var lastToFirst = new WireWriter();
+        var fragments = new List<Range>();
         var firstOffset = address;
         for (var offset = address; offset != NoAddress; )
         {
@@ -103,10 +104,14 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
                 throw Damaged(offset);
             firstOffset = offset;
             offset = BinaryPrimitives.ReadInt64BigEndian(records.Current.Value.Span);
-            fragments.Push(records.Current.Value.Span[sizeof(long)..].ToArray());
+            var start = lastToFirst.Position;
+            lastToFirst.WriteRaw(records.Current.Value.Span[sizeof(long)..]);
+            fragments.Add(start..lastToFirst.Position);
         }
 
-        var bytes = fragments.Aggregate((joined, next) => [.. joined, .. next]);
+        var bytes = new byte[lastToFirst.Position];
+        foreach (var fragment in fragments)
+            lastToFirst.WrittenSpan[fragment].CopyTo(bytes.AsSpan(bytes.Length - fragment.End.Value));
         return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length, firstOffset);
     }
 

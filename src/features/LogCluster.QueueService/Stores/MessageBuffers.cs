@@ -21,6 +21,9 @@ internal sealed class MessageBuffers(AmqpQueue queue, AmqpContext node) : IScanB
     private const int CachedMsMax = 250;
     private const int CachedCountMax = 16;
 
+    /// <summary>The number of large messages that fit one batch of a <see cref="TopicWriter"/>.</summary>
+    private const int LargeRecordsMax = 4;
+
     /// <summary>The divisor of the user's free queue memory that one cache may use.</summary>
     private const int BudgetParts = 8;
 
@@ -42,6 +45,10 @@ internal sealed class MessageBuffers(AmqpQueue queue, AmqpContext node) : IScanB
     public bool? HasReadBulk => _bulkReadsLeft < 0 ? null : _bulkReadsLeft > 0;
 
     private BodyPool Pool => node.Budgets.Bodies;
+
+    /// <summary>Returns whether a batch consists of a few large messages, so that reading it whole is cheaper than an excerpt.</summary>
+    public bool HasLargeMessages(SourceBatch batch) =>
+        batch.OffsetCount <= LargeRecordsMax && batch.SizeBytes >= batch.OffsetCount * Pool.PooledBytesMin;
 
     public Span<byte> Begin(int bytes)
     {

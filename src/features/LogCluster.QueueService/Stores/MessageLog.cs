@@ -20,16 +20,26 @@ internal sealed class MessageLog(SharePartition share, MessageBuffers buffers)
     public List<AmqpMessage?> Read(List<OpenRecord> records, long bytesMax)
     {
         var found = new List<AmqpMessage?>(records.Count);
-        while (found.Count < records.Count && bytesMax > 0 && buffers.Take(records[found.Count].Offset) is { } cached)
-        {
-            found.Add(cached);
-            bytesMax -= cached.Bytes.Length;
-        }
-
         try
         {
-            if (found.Count < records.Count && bytesMax > 0)
-                ReadRest(records, found, bytesMax);
+            for (var end = 0; found.Count == end && end < records.Count && bytesMax > 0; )
+            {
+                var start = end;
+                if (buffers.Take(records[start].Offset) is { } cached)
+                {
+                    end++;
+                    found.Add(cached);
+                }
+                else
+                {
+                    end = EndOfRead(records, start);
+                    ReadRest(end == records.Count ? records : records[..end], found, bytesMax);
+                }
+
+                for (var i = start; i < found.Count; i++)
+                    bytesMax -= found[i]?.Bytes.Length ?? 0;
+            }
+
             return found;
         }
         catch
@@ -39,9 +49,20 @@ internal sealed class MessageLog(SharePartition share, MessageBuffers buffers)
         }
     }
 
+    /// <summary>Returns the end of the records to read together. A batch of large messages is read alone, into its own buffer.</summary>
+    private int EndOfRead(List<OpenRecord> records, int start)
+    {
+        var first = records[start].Batch;
+        var end = buffers.HasLargeMessages(first)
+            ? records.FindIndex(start, record => record.Batch.BaseOffset != first.BaseOffset)
+            : records.FindIndex(start, record => buffers.HasLargeMessages(record.Batch));
+        return end < 0 ? records.Count : end;
+    }
+
     private void ReadRest(List<OpenRecord> wanted, List<AmqpMessage?> found, long bytesMax)
     {
-        if (share.Log.Read(found.Count == 0 ? wanted : wanted[found.Count..]) is not { } data)
+        var allowsExcerpts = !buffers.HasLargeMessages(wanted[^1].Batch);
+        if (share.Log.Read(found.Count == 0 ? wanted : wanted[found.Count..], allowsExcerpts) is not { } data)
             return;
         using var region = data.Region;
         if (region is null)
