@@ -21,6 +21,9 @@ public static class Crc32C
     private static readonly uint[] LongShift = MakeShiftTable(LongLaneBytes);
     private static readonly uint[] ShortShift = MakeShiftTable(ShortLaneBytes);
 
+    /// <summary>Entry i is the factor that shifts a checksum by 2^i zero bytes.</summary>
+    private static readonly uint[] ShiftFactors = MakeShiftFactors();
+
     public static uint Compute(ReadOnlySpan<byte> data) => Append(0, data);
 
     /// <summary>Continues a checksum: <c>Append(Compute(a), b)</c> equals <c>Compute(a + b)</c>.</summary>
@@ -38,6 +41,37 @@ public static class Crc32C
         for (; i < data.Length; i++)
             crc = BitOperations.Crc32C(crc, data[i]);
         return ~crc;
+    }
+
+    /// <summary>Returns the checksum of two adjacent parts from their own checksums, without reading them.</summary>
+    public static uint Combine(uint first, uint second, int secondBytes)
+    {
+        for (var bits = secondBytes; bits > 0; bits &= bits - 1)
+            first = Multiply(first, ShiftFactors[BitOperations.TrailingZeroCount(bits)]);
+        return first ^ second;
+    }
+
+    /// <summary>Multiplies two polynomials modulo the CRC polynomial. The highest bit is the coefficient of x^0.</summary>
+    private static uint Multiply(uint left, uint right)
+    {
+        const uint Polynomial = 0x82F6_3B78;
+        var product = 0u;
+        for (; left != 0; left <<= 1)
+        {
+            product ^= (left >> 31) * right;
+            right = (right >> 1) ^ ((right & 1) * Polynomial);
+        }
+
+        return product;
+    }
+
+    private static uint[] MakeShiftFactors()
+    {
+        var factors = new uint[31];
+        factors[0] = 1u << (31 - 8);
+        for (var i = 1; i < factors.Length; i++)
+            factors[i] = Multiply(factors[i - 1], factors[i - 1]);
+        return factors;
     }
 
     private static uint AppendLanes(uint crc, ref byte start, int laneBytes, uint[] shift)

@@ -22,6 +22,33 @@ public class RecordBatchBuilderTests
         }
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(65_535)]
+    [InlineData(3_000_001)]
+    public void Deferred_values_yield_the_same_batch_and_checksum_without_being_read(int valueBytes)
+    {
+        var (value, source) = (new byte[valueBytes], new byte[valueBytes]);
+        new Random(1).NextBytes(value);
+        using RecordBatchBuilder copying = new(),
+            deferring = new();
+        RecordHeader[] headers = [RecordHeader.OfText("name", "text")];
+        for (var i = 0; i < 2; i++)
+        {
+            copying.Append(i, "key"u8, value, headers);
+            copying.Append(i, NullableBytes.Null, "small"u8);
+            deferring.AppendDeferred(i, "key"u8, source, Crc32C.Compute(value), headers);
+            deferring.Append(i, NullableBytes.Null, "small"u8);
+        }
+
+        var (expected, batch) = (copying.Build(), deferring.Build());
+        value.CopyTo(source, 0);
+        Assert.True(expected.Span.SequenceEqual([.. deferring.Deferred!.ToParts().SelectMany(part => part.ToArray())]));
+        deferring.Deferred.CopyIn();
+        Assert.True(expected.Span.SequenceEqual(batch.Span));
+    }
+
     [Fact]
     public void One_builder_writes_many_batches()
     {

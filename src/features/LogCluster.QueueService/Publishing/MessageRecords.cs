@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Unicode;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Messages;
@@ -16,11 +17,21 @@ namespace LogCluster.QueueService.Publishing;
 internal static class MessageRecords
 {
     /// <param name="headers">A reusable scratch list.</param>
-    public static void Append(RecordBatchBuilder batch, AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> headers)
+    public static void Append(
+        RecordBatchBuilder batch,
+        Publication publication,
+        AmqpQueue queue,
+        long wallClockMs,
+        List<RecordHeader> headers
+    )
     {
+        var message = publication.Message;
         headers.Clear();
         AddHeaders(message, queue, wallClockMs, headers);
-        batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
+        if (BodyPool.IsPooled(message.Bytes))
+            batch.AppendDeferred(wallClockMs, KeyOf(message), message.Body, publication.BodyCrc, headers);
+        else
+            batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
     }
 
     public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> origin)

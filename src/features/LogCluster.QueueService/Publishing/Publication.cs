@@ -15,9 +15,21 @@ internal sealed class Publication(AmqpMessage message, (MemoryBudget Budget, int
     /// <summary>The number of pending writes, plus one until the publisher has passed the message to all queues.</summary>
     private int _openParts = 1;
     private volatile bool _isRefused;
+    private long _bodyCrc = -1;
 
     /// <summary>The message; empty once all writes have completed.</summary>
     public AmqpMessage Message { get; private set; } = message.Retain();
+
+    /// <summary>The CRC-32C of the body. The first queue calculates it, and the other queues and all retries reuse it.</summary>
+    public uint BodyCrc
+    {
+        get
+        {
+            if (Volatile.Read(ref _bodyCrc) < 0)
+                Volatile.Write(ref _bodyCrc, Crc32C.Compute(Message.Body.Span));
+            return (uint)Volatile.Read(ref _bodyCrc);
+        }
+    }
 
     public bool IsDone => Volatile.Read(ref _openParts) == 0;
 

@@ -407,13 +407,14 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
             var wallClockMs = Node.Runtime.WallClockMs;
             var headers = new List<RecordHeader>();
             foreach (var publication in batch)
-                MessageRecords.Append(builder, publication.Message, Queue, wallClockMs, headers);
+                MessageRecords.Append(builder, publication, Queue, wallClockMs, headers);
             var leavesHeadroom = Forwards || batch[0].Message.Bytes.Length > LargeMessageBytes;
             return await Node.Writes.WriteAsNodeAsync(
                 new(topic, partition, builder.Build(), IsAbandoned: () => false)
                 {
                     LeavesHeadroom = leavesHeadroom,
                     IsLocal = true,
+                    Deferred = builder.Deferred,
                     IsPipelined = sequence > _sequence,
                 }
             );

@@ -55,6 +55,9 @@ public sealed class RecordBatchBuilder : IDisposable
     /// <summary>Overrides the last offset: a compacted batch keeps its offset range.</summary>
     public long? LastOffset { get; set; }
 
+    /// <summary>The values of <see cref="AppendDeferred"/>; null if there are none.</summary>
+    public DeferredValues? Deferred { get; private set; }
+
     public int RecordCount { get; private set; }
 
     public bool IsEmpty => RecordCount == 0;
@@ -70,15 +73,47 @@ public sealed class RecordBatchBuilder : IDisposable
         AppendAt(NextOffset, timestampMs, key, value, headers);
 
     /// <summary>Appends a record with a given offset, as compaction does. Offsets must ascend.</summary>
-    public void AppendAt(long offset, long timestampMs, NullableBytes key, NullableBytes value, IReadOnlyList<RecordHeader>? headers = null)
+    public void AppendAt(
+        long offset,
+        long timestampMs,
+        NullableBytes key,
+        NullableBytes value,
+        IReadOnlyList<RecordHeader>? headers = null
+    ) => AppendRecord(offset, timestampMs, key, value, headers, copiesValue: true);
+
+    /// <summary>Appends a record without reading its value. The caller must pass <see cref="Deferred"/> along with the batch.</summary>
+    /// <param name="valueCrc">The CRC-32C of the value.</param>
+    public void AppendDeferred(
+        long timestampMs,
+        NullableBytes key,
+        ReadOnlyMemory<byte> value,
+        uint valueCrc,
+        IReadOnlyList<RecordHeader> headers
+    )
+    {
+        var valueEnd = AppendRecord(NextOffset, timestampMs, key, new(value.Span), headers, copiesValue: false);
+        (Deferred ??= new(_plain)).Add(valueEnd - value.Length, value, valueCrc);
+    }
+
+    /// <summary>Returns the position in the batch at which the value ends.</summary>
+    private int AppendRecord(
+        long offset,
+        long timestampMs,
+        NullableBytes key,
+        NullableBytes value,
+        IReadOnlyList<RecordHeader>? headers,
+        bool copiesValue
+    )
     {
         var headersSize = 0;
         for (var i = 0; i < (headers?.Count ?? 0); i++)
             headersSize += HeaderSizeBytes(headers![i]);
-        var room = BeginRecord(offset, timestampMs, key, value, headers?.Count ?? 0, headersSize, out var at);
+        var room = BeginRecord(offset, timestampMs, key, value, headers?.Count ?? 0, headersSize, out var at, copiesValue);
+        var valueEnd = _plain.Length + at - Varint.SizeBytes(headers?.Count ?? 0);
         for (var i = 0; i < (headers?.Count ?? 0); i++)
             WriteHeader(room, ref at, headers![i]);
         _plain.Advance(at);
+        return valueEnd;
     }
 
     /// <summary>Copies a record of another batch with its offset and timestamp.</summary>
@@ -105,7 +140,8 @@ public sealed class RecordBatchBuilder : IDisposable
         NullableBytes value,
         int headerCount,
         int headersSizeBytes,
-        out int at
+        out int at,
+        bool copiesValue = true
     )
     {
         var offsetDelta = checked((int)(offset - BaseOffset));
@@ -126,7 +162,7 @@ public sealed class RecordBatchBuilder : IDisposable
         at += Varint.Write(room[at..], timestampDelta);
         at += Varint.Write(room[at..], offsetDelta);
         WriteBytes(room, ref at, key);
-        WriteBytes(room, ref at, value);
+        WriteBytes(room, ref at, value, copiesValue);
         at += Varint.Write(room[at..], headerCount);
 
         RecordCount++;
@@ -137,10 +173,11 @@ public sealed class RecordBatchBuilder : IDisposable
 
     private static int SizeBytes(NullableBytes bytes) => bytes.IsNull ? 1 : Varint.SizeBytes(bytes.Span.Length) + bytes.Span.Length;
 
-    private static void WriteBytes(Span<byte> room, ref int at, NullableBytes bytes)
+    private static void WriteBytes(Span<byte> room, ref int at, NullableBytes bytes, bool copies = true)
     {
         at += Varint.Write(room[at..], bytes.IsNull ? -1 : bytes.Span.Length);
-        bytes.Span.CopyTo(room[at..]);
+        if (copies)
+            bytes.Span.CopyTo(room[at..]);
         at += bytes.Span.Length;
     }
 
@@ -160,6 +197,9 @@ public sealed class RecordBatchBuilder : IDisposable
     /// <summary>Completes the batch and returns its bytes. Only compaction writes batches without records.</summary>
     public Memory<byte> Build()
     {
+        // Compression reads the values, and so does a leader that corrects the timestamps in the header.
+        if (Codec != CompressionCodec.None || (LogAppendTimeMs ?? MaxTimestampMs) is not null)
+            Deferred?.CopyIn();
         var target = Codec == CompressionCodec.None ? _plain : Compress();
         var batch = target.Written;
         RecordBatchHeaderWriter.WriteBaseOffset(batch, BaseOffset);
@@ -175,7 +215,10 @@ public sealed class RecordBatchBuilder : IDisposable
         BinaryPrimitives.WriteInt16BigEndian(batch[RecordBatchLayout.ProducerEpochAt..], ProducerEpoch);
         BinaryPrimitives.WriteInt32BigEndian(batch[RecordBatchLayout.BaseSequenceAt..], BaseSequence);
         BinaryPrimitives.WriteInt32BigEndian(batch[RecordBatchLayout.RecordCountAt..], RecordCount);
-        RecordBatchHeaderWriter.WriteCrc(batch);
+        if (Deferred is { IsPending: true })
+            BinaryPrimitives.WriteUInt32BigEndian(batch[RecordBatchLayout.CrcAt..], Deferred.ComputeBatchCrc());
+        else
+            RecordBatchHeaderWriter.WriteCrc(batch);
         return target.WrittenMemory;
     }
 
@@ -216,6 +259,7 @@ public sealed class RecordBatchBuilder : IDisposable
         _plain.Clear();
         _plain.Advance(RecordBatchLayout.HeaderSizeBytes);
         RecordCount = 0;
+        Deferred = null;
         BaseOffset = 0;
         BaseSequence = -1;
         LastOffset = null;

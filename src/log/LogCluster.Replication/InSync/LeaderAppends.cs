@@ -76,6 +76,8 @@ public sealed class LeaderAppends
         }
 
         var (validation, wallClockMs) = (_partition.Settings.Validation, _context.WallClockMs);
+        if (!writer.IsLocal || validation.ReadsValues)
+            writer.Deferred?.CopyIn();
         using var batch = RecordBatchValidator.Validate(
             records,
             validation,
@@ -100,7 +102,7 @@ public sealed class LeaderAppends
             return Append(signed, acks, produceVersion: short.MaxValue, verified, writer with { Author = null });
         try
         {
-            return AppendValidated(batch, leader.Epoch, validation, wallClockMs, verified);
+            return AppendValidated(batch, leader.Epoch, validation, wallClockMs, verified, writer.Deferred);
         }
         catch (IOException e)
         {
@@ -131,10 +133,10 @@ public sealed class LeaderAppends
     {
         signed = null;
         var rule = _partition.Settings.Rule;
-        return
-            (rule is not null || condition is not null)
-            && !IsDuplicate(batch.Header)
-            && RecordBatchView.TryRead(batch.Bytes.Span, out var view) == BatchReadStatus.Complete
+        if (rule is null && condition is null)
+            return null;
+        writer.Deferred?.CopyIn();
+        return !IsDuplicate(batch.Header) && RecordBatchView.TryRead(batch.Bytes.Span, out var view) == BatchReadStatus.Complete
             ? condition?.Check(view, batch.StartsAlike) ?? rule?.Check(view, writer, out signed)
             : null;
     }
@@ -144,7 +146,8 @@ public sealed class LeaderAppends
         LeaderEpoch epoch,
         BatchValidationOptions validation,
         long wallClockMs,
-        VerificationGuard? verified
+        VerificationGuard? verified,
+        DeferredValues? deferred
     )
     {
         // The checksum covers timestamps. The log sets offsets and epoch, which it does not cover.
@@ -154,7 +157,8 @@ public sealed class LeaderAppends
             epoch,
             AppendOrigin.Client,
             wallClockMs,
-            batch.Header.IsTransactional ? VerificationOf(batch.Header, verified) : null
+            batch.Header.IsTransactional ? VerificationOf(batch.Header, verified) : null,
+            deferred
         );
         if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
             return ProduceResult.Refused(ErrorCode.NotEnoughReplicas, "An earlier batch was just rejected, and must be retried first.");

@@ -297,7 +297,8 @@ public sealed class Partition
         LeaderEpoch epoch,
         AppendOrigin origin,
         long wallClockMs,
-        Func<ErrorCode>? verify = null
+        Func<ErrorCode>? verify = null,
+        DeferredValues? deferred = null
     )
     {
         AppendResult appended;
@@ -314,7 +315,7 @@ public sealed class Partition
                 appended =
                     origin == AppendOrigin.Replication
                         ? Log.AppendAsFollower(batch, wallClockMs)
-                        : Log.AppendAsLeader(batch, epoch, origin, wallClockMs);
+                        : Log.AppendAsLeader(batch, epoch, origin, wallClockMs, deferred);
             }
             catch (IOException e)
             {

@@ -64,7 +64,8 @@ public interface IBatchCondition
 /// <param name="Author">Owns the work that the records start; null for nobody.</param>
 /// <param name="IsNode">The cluster writes in its own name.</param>
 /// <param name="IsLocal">This process has built the batch, so its checksum needs no verification.</param>
-public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLocal = false);
+/// <param name="Deferred">The values that such a batch still lacks.</param>
+public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLocal = false, DeferredValues? Deferred = null);
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>
 public sealed class ThrottledPartitions : IEquatable<ThrottledPartitions>

@@ -66,6 +66,12 @@ internal sealed class BoundedFile : IDiskFile
         lease.File.Write(offset, source);
     }
 
+    public void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts)
+    {
+        using var lease = new Lease(this);
+        lease.File.WriteVectored(offset, parts);
+    }
+
     public void SetLength(long length)
     {
         using var lease = new Lease(this);

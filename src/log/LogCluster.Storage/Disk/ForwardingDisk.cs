@@ -55,6 +55,8 @@ public abstract class ForwardingFile(IDiskFile inner) : IDiskFile
 
     public virtual void Write(long offset, ReadOnlySpan<byte> source) => inner.Write(offset, source);
 
+    public virtual void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts) => inner.WriteVectored(offset, parts);
+
     public virtual void SetLength(long length) => inner.SetLength(length);
 
     public virtual void Flush() => inner.Flush();

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using LogCluster.Records.Compression;
 using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.Storage.Disk;
@@ -99,6 +100,15 @@ public interface IDiskFile : IDisposable
 
     /// <summary>Writes all bytes, or throws having written any part of them.</summary>
     void Write(long offset, ReadOnlySpan<byte> source);
+
+    /// <summary>Writes consecutive parts as one write (pwritev). A file without vectored I/O joins them first.</summary>
+    void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts)
+    {
+        using var joined = new ByteBuffer(parts.Sum(static part => part.Length));
+        foreach (var part in parts)
+            joined.Add(part.Span);
+        Write(offset, joined.Written);
+    }
 
     void SetLength(long length);
 

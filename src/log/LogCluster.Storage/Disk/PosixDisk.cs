@@ -212,6 +212,18 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
         }
     }
 
+    public void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts)
+    {
+        try
+        {
+            RandomAccess.Write(handle, parts, offset);
+        }
+        catch (Exception fault) when (DiskFaults.IsFileFault(fault))
+        {
+            throw DiskFaults.Translate("write", path, fault);
+        }
+    }
+
     public void SetLength(long length)
     {
         try

@@ -69,21 +69,22 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
         private long _creditBytes;
         private long _creditUntilMs;
 
-        public bool TryUse(ReadOnlySpan<byte> bytes, bool isOfClients)
+        /// <param name="start">The first bytes of the write, or all of them.</param>
+        public bool TryUse(int sizeBytes, ReadOnlySpan<byte> start, bool isOfClients)
         {
             if (!owner._isKept)
                 return true;
             var monotonicMs = time.MonotonicMs();
-            var leftBytes = Interlocked.Add(ref _creditBytes, -(long)bytes.Length - BlockBytes);
+            var leftBytes = Interlocked.Add(ref _creditBytes, -(long)sizeBytes - BlockBytes);
             if (leftBytes >= 0 && monotonicMs < Volatile.Read(ref _creditUntilMs))
                 return true;
             var reserveBytes = owner.ReserveOf(directory);
-            var freeBytes = owner.Inner.GetFreeBytes(directory) - bytes.Length;
+            var freeBytes = owner.Inner.GetFreeBytes(directory) - sizeBytes;
             Volatile.Write(ref _creditBytes, Math.Min(freeBytes - reserveBytes, reserveBytes / 8));
             Volatile.Write(ref _creditUntilMs, monotonicMs + CreditMs);
             if (!isOfClients)
                 return freeBytes >= reserveBytes / 4;
-            return freeBytes >= reserveBytes || (freeBytes >= reserveBytes / 2 && AreControlBatches(bytes));
+            return freeBytes >= reserveBytes || (freeBytes >= reserveBytes / 2 && start.Length == sizeBytes && AreControlBatches(start));
         }
 
         private static bool AreControlBatches(ReadOnlySpan<byte> batches)
@@ -101,11 +102,22 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     {
         public override void Write(long offset, ReadOnlySpan<byte> source)
         {
-            var hasRoom = space.TryUse(source, isOfClients);
-            // A write inside the file takes no space.
-            if (!hasRoom && offset + source.Length > Length)
-                throw space.Refusal();
+            Reserve(offset, source.Length, source);
             base.Write(offset, source);
+        }
+
+        public override void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts)
+        {
+            Reserve(offset, parts.Sum(static part => part.Length), parts[0].Span);
+            base.WriteVectored(offset, parts);
+        }
+
+        private void Reserve(long offset, int sizeBytes, ReadOnlySpan<byte> start)
+        {
+            var hasRoom = space.TryUse(sizeBytes, start, isOfClients);
+            // A write inside the file takes no space.
+            if (!hasRoom && offset + sizeBytes > Length)
+                throw space.Refusal();
         }
     }
 }

@@ -154,6 +154,9 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
             }
         }
 
+        public override void WriteVectored(long offset, IReadOnlyList<ReadOnlyMemory<byte>> parts) =>
+            owner.Change(path, () => base.WriteVectored(offset, parts));
+
         public override void SetLength(long length) => owner.Change(path, () => base.SetLength(length));
 
         public override void Flush() => owner.Change(path, base.Flush, keepsContent: true, owner._flushes);

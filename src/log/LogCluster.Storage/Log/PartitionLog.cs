@@ -145,7 +145,13 @@ public sealed class PartitionLog : IDisposable
     /// <paramref name="batches"/>, which the log does not keep. Refuses batches that contradict the producer state, and answers a duplicate
     /// with its first offsets. With flush.messages at 1 the batches are durable on return.
     /// </summary>
-    public AppendResult AppendAsLeader(Memory<byte> batches, LeaderEpoch epoch, AppendOrigin origin, long wallClockMs)
+    public AppendResult AppendAsLeader(
+        Memory<byte> batches,
+        LeaderEpoch epoch,
+        AppendOrigin origin,
+        long wallClockMs,
+        DeferredValues? deferred = null
+    )
     {
         lock (_local.Sync)
         {
@@ -161,7 +167,7 @@ public sealed class PartitionLog : IDisposable
                     staged = StagedAppend.AsLeader(batches, _local.View.LogEndOffset, epoch, origin, _local.Producers);
             }
 
-            return AppendStaged(batches, staged, wallClockMs);
+            return AppendStaged(batches, staged, wallClockMs, deferred);
         }
     }
 
@@ -180,13 +186,13 @@ public sealed class PartitionLog : IDisposable
         }
     }
 
-    private AppendResult AppendStaged(ReadOnlyMemory<byte> batches, StagedAppend staged, long wallClockMs)
+    private AppendResult AppendStaged(ReadOnlyMemory<byte> batches, StagedAppend staged, long wallClockMs, DeferredValues? deferred = null)
     {
         var end = _local.View.LogEndOffset;
         if (staged.MustBeWritten && !batches.IsEmpty)
         {
-            Write(batches[..staged.SizeBytes], staged.Result, staged.LastEpoch, wallClockMs);
-            Journal.Append(end, batches[..staged.SizeBytes]);
+            Write(batches[..staged.SizeBytes], staged.Result, staged.LastEpoch, wallClockMs, deferred);
+            Journal.Append(end, batches[..staged.SizeBytes], deferred);
         }
         else
         {
@@ -199,7 +205,13 @@ public sealed class PartitionLog : IDisposable
         return staged.Result;
     }
 
-    private void Write(ReadOnlyMemory<byte> batches, in AppendResult result, LeaderEpoch lastEpoch, long wallClockMs)
+    private void Write(
+        ReadOnlyMemory<byte> batches,
+        in AppendResult result,
+        LeaderEpoch lastEpoch,
+        long wallClockMs,
+        DeferredValues? deferred
+    )
     {
         try
         {
@@ -209,7 +221,7 @@ public sealed class PartitionLog : IDisposable
                 _local.RollAt(RollPolicy.BaseOffset(_local.View.LogEndOffset, result), wallClockMs);
             LeaderEpochs.AssignFrom(batches.Span, lastEpoch);
             _local.Active.LoadIndexes();
-            _local.Active.Write(batches.Span);
+            _local.Active.Write(batches.Span, deferred);
         }
         catch (Exception fault)
         {

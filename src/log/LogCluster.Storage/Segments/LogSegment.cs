@@ -263,11 +263,14 @@ internal sealed class LogSegment
     /// Writes after the last batch. When the write fails, truncates the file to its former length and throws; if that fails too, throws
     /// <see cref="SegmentDamagedException"/>.
     /// </summary>
-    public void Write(ReadOnlySpan<byte> batches)
+    public void Write(ReadOnlySpan<byte> batches, DeferredValues? deferred = null)
     {
         try
         {
-            File.Write(SizeBytes, batches);
+            if (deferred is { IsPending: true })
+                File.WriteVectored(SizeBytes, deferred.ToParts());
+            else
+                File.Write(SizeBytes, batches);
         }
         catch (IOException fault)
         {

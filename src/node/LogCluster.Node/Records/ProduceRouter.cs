@@ -4,6 +4,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
+using LogCluster.Records;
 
 namespace LogCluster.Node.Records;
 
@@ -62,7 +63,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 
     private async Task<ErrorCode> AppendAsync(Sender? sender, RoutedBatch batch)
     {
-        var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, new(batch.Bytes));
+        var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, new(batch.Bytes)) { Deferred = batch.Deferred };
         var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length)
         {
             LeavesHeadroom = batch.LeavesHeadroom,
@@ -76,6 +77,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 
     private async Task<ErrorCode> SendAsync(NodeId leader, Sender? sender, RoutedBatch batch)
     {
+        batch.Deferred?.CopyIn();
         var request = new ProduceRequest
         {
             Acks = AllAcks,
@@ -106,4 +108,7 @@ public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> B
 
     /// <summary>The caller has just built the batch, so a leader in this process does not verify its checksum.</summary>
     public bool IsLocal { get; init; }
+
+    /// <summary>The values that the batch still lacks. A leader in this process writes them without a copy.</summary>
+    public DeferredValues? Deferred { get; init; }
 }

@@ -220,7 +220,10 @@ public sealed class ProduceService(
                 call.Acks,
                 call.Version,
                 verification?.Guard,
-                call.Writer,
+                call.Writer with
+                {
+                    Deferred = batch.Deferred,
+                },
                 check
             );
         batch.PausedCheck = check is { IsPaused: true } && result.Error == ErrorCode.InvalidRecord ? check : null;
@@ -304,6 +307,9 @@ public sealed class ProducedBatch(TopicKey topic, int partition, RecordData reco
         get => _result ?? throw new InvalidOperationException("The batch has not been appended.");
         internal set => _result = value;
     }
+
+    /// <inheritdoc cref="RoutedBatch.Deferred"/>
+    internal DeferredValues? Deferred { get; init; }
 
     internal bool HasResult => _result is not null;
 

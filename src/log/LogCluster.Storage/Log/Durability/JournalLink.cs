@@ -107,12 +107,12 @@ public sealed class JournalLink : IJournaledLog
     internal void Join() => Track()?.Join(_log.View.LogEndOffset);
 
     /// <summary>Copies batches that the log has just appended at this offset. Under the lock of the log.</summary>
-    internal void Append(long from, ReadOnlyMemory<byte> batches)
+    internal void Append(long from, ReadOnlyMemory<byte> batches, DeferredValues? deferred)
     {
         Invariant.Check(_log.Sync.IsHeldByCurrentThread);
         if (_log.Config.FlushesInGroups)
-            _tail?.Append(from, _log.View.LogEndOffset, batches.Span);
-        else if (_log.Config.FlushFilter is { } filter && SelectsAny(filter, batches.Span))
+            _tail?.Append(from, _log.View.LogEndOffset, batches.Span, deferred);
+        else if (_log.Config.FlushFilter is { } filter && SelectsAny(filter, batches.Span, deferred))
             RequireFlush(from);
     }
 
@@ -125,8 +125,9 @@ public sealed class JournalLink : IJournaledLog
 
     private JournaledTail? Track() => _journal is null ? null : _tail ??= new JournaledTail(_journal, this, _log.Files.Unflushed);
 
-    private static bool SelectsAny(IFlushFilter filter, ReadOnlySpan<byte> batches)
+    private static bool SelectsAny(IFlushFilter filter, ReadOnlySpan<byte> batches, DeferredValues? deferred)
     {
+        deferred?.CopyIn();
         foreach (var batch in new RecordBatchEnumerator(batches))
         {
             if (filter.RequiresFlush(batch))

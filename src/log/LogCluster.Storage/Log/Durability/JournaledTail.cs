@@ -40,7 +40,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         journal.Join(log);
     }
 
-    public void Append(long from, long end, ReadOnlySpan<byte> batches)
+    public void Append(long from, long end, ReadOnlySpan<byte> batches, DeferredValues? deferred)
     {
         if (_bypassed is null && (_unsynced.Count == 0 || _unsynced[^1].Frame != journal.OpenFrame))
             _gatheredBytes = 0;
@@ -51,9 +51,13 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
             // The log may have been truncated meanwhile.
             _bypassed = known with { From = Math.Min(known.From, from) };
             if (isLarge)
+            {
                 BypassUpTo(end);
-            else
-                _heldBack.Add((from, end, batches.ToArray()));
+                return;
+            }
+
+            deferred?.CopyIn();
+            _heldBack.Add((from, end, batches.ToArray()));
         }
         else if (isLarge && (batches.Length >= JournalBypass.AlwaysBytesMin || journal.Bypass.HasRoom))
         {
@@ -61,6 +65,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         }
         else
         {
+            deferred?.CopyIn();
             AddEntry(from, end, batches);
         }
     }
