@@ -1,5 +1,7 @@
 using System.Text;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Simulation.Net;
 
 namespace LogCluster.Broker.Tests.Amqp;
@@ -154,13 +156,58 @@ public sealed class LargeMessageTests
     [Fact]
     public void Idle_buffers_are_reported_in_their_budget_until_they_are_trimmed()
     {
-        using var broker = AmqpNodes.One();
+        using var meters = new NodeMeters();
+        using var broker = new TestBroker(meters, AmqpNodes.Listener);
         broker.RunAmqp(async channel =>
         {
             await channel.FillAsync(await channel.DeclareAsync("scans"), Bodies(1, 300_000));
-            Assert.InRange(broker.Meters.Read("logcluster.budget.taken", "idle message buffers"), 300_000, 1_000_000);
-            await Task.Delay(TimeSpan.FromSeconds(35), broker.ClientTime);
-            Assert.Equal(0, broker.Meters.Read("logcluster.budget.taken", "idle message buffers"));
+            Assert.InRange(meters.Read("logcluster.budget.taken", "idle message buffers"), 300_000, 1_000_000);
+            await broker.Delay(TimeSpan.FromSeconds(35));
+            Assert.Equal(0, meters.Read("logcluster.budget.taken", "idle message buffers"));
+        });
+    }
+
+    [Fact]
+    public void A_pipelined_batch_cannot_start_the_sequence_of_an_unknown_producer()
+    {
+        using var node = new MessageBroker();
+        var topic = node.Create("scans");
+        Assert.Equal(ErrorCode.UnknownProducerId, Produce(sequence: 6, isPipelined: true));
+        Assert.Equal(ErrorCode.None, Produce(sequence: 5, isPipelined: false));
+        Assert.Equal(ErrorCode.None, Produce(sequence: 6, isPipelined: true));
+
+        ErrorCode Produce(int sequence, bool isPipelined)
+        {
+            var request = Requests.Produce(13, "scans", topic, Batches.Idempotent(producerId: 7, epoch: 0, sequence, "page"));
+            request.IsPipelined = isPipelined;
+            return node.Call(request, 13).Only().ErrorCode;
+        }
+    }
+
+    /// <summary>Covers the code that needs the deferred values of a batch. With 40 queues, some batches go through the journal.</summary>
+    [Theory]
+    [InlineData(1, "compression.type", "lz4")]
+    [InlineData(1, "message.timestamp.type", "LogAppendTime")]
+    [InlineData(40, "compression.type", "producer")]
+    public void Bodies_that_are_not_copied_into_their_batches_survive_a_power_failure(int queueCount, string key, string value)
+    {
+        using var node = new MessageBroker(AmqpNodes.Listener);
+        List<string> bodies = [.. Bodies(2, 70_000), "small"];
+        var queues = Enumerable.Range(0, queueCount).Select(i => $"scans{i}").ToList();
+        node.Broker.RunAmqp(async channel =>
+        {
+            foreach (var queue in queues)
+                await channel.BindAsync(await channel.DeclareAsync(queue), "amq.fanout");
+        });
+        node.Configure(ConfigResource.TopicType, "scans0-queue", (key, value));
+        node.Wait(1);
+        node.Broker.RunAmqp(channel => Task.WhenAll(bodies.Select(body => channel.PublishAsync("amq.fanout", "", body))));
+        node.Broker.Kill(powerLoss: true);
+        node.Broker.Start();
+        node.Broker.RunAmqp(async channel =>
+        {
+            foreach (var queue in queues)
+                Assert.Equal(bodies, await channel.DrainAsync(queue));
         });
     }
 
