@@ -87,6 +87,7 @@ public sealed record NodeBudgets(
     /// <summary>The memory of large queue messages. Its users charge the budgets above.</summary>
     public required BodyPool Bodies { get; init; }
 
+    /// <summary>The budgets for memory in use. <see cref="BodyPool.Idle"/> is a cache, which need not be empty on an idle node.</summary>
     public IReadOnlyList<MemoryBudget> All =>
         [
             ClientRequests,
@@ -109,7 +110,6 @@ public sealed record NodeBudgets(
             AmqpDeliveries,
             AmqpTemporary,
             AmqpObjects,
-            Bodies.Idle,
             Downloads,
             Backup,
             Schemas,
