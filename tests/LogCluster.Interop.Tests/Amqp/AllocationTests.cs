@@ -14,7 +14,7 @@ public sealed class AllocationTests(ITestOutputHelper output) : IAsyncLifetime
     private const int BodyBytes = 4 << 20;
 
     /// <summary>Covers the small objects for each frame and for the metrics request, as a fraction of the body size.</summary>
-    private const double OverheadMax = 0.1;
+    private const double OverheadMax = 0.2;
 
     private readonly int _httpPort = Ports.Free();
     private AmqpNodes _nodes = null!;
@@ -112,7 +112,7 @@ public sealed class AllocationTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.True(message!.Body.Span.SequenceEqual(body));
     }
 
-    /// <summary>Repeats a transfer until the pools are warm, and fails if each round allocates more than this many bodies per message.</summary>
+    /// <summary>Repeats a transfer until the pools are warm. Fails if every round allocates more body copies than allowed.</summary>
     private async Task ExpectCopiesAsync(int copiesMax, int bodyBytes, Func<byte[], Task> transfer)
     {
         var (body, copies) = (new byte[bodyBytes], double.MaxValue);

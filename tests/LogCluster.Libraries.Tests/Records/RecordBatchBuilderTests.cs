@@ -50,6 +50,21 @@ public class RecordBatchBuilderTests
     }
 
     [Fact]
+    public void A_leader_sets_the_append_time_without_the_deferred_values()
+    {
+        var value = "a large body"u8.ToArray();
+        var options = new BatchValidationOptions { TimestampType = TimestampType.LogAppendTime };
+        Assert.False(options.ReadsValues);
+        using var builder = new RecordBatchBuilder();
+        builder.AppendDeferred(1, NullableBytes.Null, value, Crc32C.Compute(value), []);
+        using var batch = RecordBatchValidator.Validate(builder.Build(), options, AppendOrigin.Client, 13, 2, trustsChecksum: true);
+        batch.StampTime(2);
+        builder.Deferred!.CopyIn();
+        Assert.Equal(BatchReadStatus.Complete, RecordBatchView.TryRead(batch.Bytes.Span, out var stored));
+        Assert.True(stored.IsCrcValid());
+    }
+
+    [Fact]
     public void One_builder_writes_many_batches()
     {
         using var builder = new RecordBatchBuilder

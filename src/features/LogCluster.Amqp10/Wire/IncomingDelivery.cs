@@ -75,7 +75,7 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
             Dispose();
     }
 
-    /// <summary>Returns the payload in one piece, which is valid until the delivery is disposed. A large copy takes several turns.</summary>
+    /// <summary>Returns the payload in one piece, valid until the delivery is disposed. A large copy takes several turns.</summary>
     public async ValueTask<ReadOnlyMemory<byte>> JoinAsync()
     {
         _buffers[^1] = _buffers[^1][..^_free.Length];

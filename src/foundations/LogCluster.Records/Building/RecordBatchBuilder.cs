@@ -197,8 +197,7 @@ public sealed class RecordBatchBuilder : IDisposable
     /// <summary>Completes the batch and returns its bytes. Only compaction writes batches without records.</summary>
     public Memory<byte> Build()
     {
-        // Compression reads the values, and so does a leader that corrects the timestamps in the header.
-        if (Codec != CompressionCodec.None || (LogAppendTimeMs ?? MaxTimestampMs) is not null)
+        if (Codec != CompressionCodec.None)
             Deferred?.CopyIn();
         var target = Codec == CompressionCodec.None ? _plain : Compress();
         var batch = target.Written;

@@ -48,8 +48,8 @@ public sealed record BatchValidationOptions
     /// <summary>Also finds <see cref="ValidatedBatch.StartsAlike"/>.</summary>
     public bool ComparesStarts { get; init; }
 
-    /// <summary>Whether the values of an uncompressed batch are read, to compare, compress or checksum them again.</summary>
-    public bool ReadsValues => ComparesStarts || Codec is not (null or CompressionCodec.None) || TimestampType != TimestampType.CreateTime;
+    /// <summary>Whether the values of an uncompressed batch are read, to compare or compress them.</summary>
+    public bool ReadsValues => ComparesStarts || Codec is not (null or CompressionCodec.None);
 
     /// <summary>Lets tests set a lower floor, which is reached faster.</summary>
     internal long DecompressedBytesFloorOverride { get; init; } = DecompressedBytesFloor;

@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+
 namespace LogCluster.Records;
 
 /// <summary>
@@ -86,8 +88,8 @@ public readonly struct ValidatedBatch : IDisposable
     }
 
     /// <summary>
-    /// Sets timestamp type and maximum timestamp by the topic's configuration. Needs a new checksum only for LogAppendTime, or when the
-    /// producer's header contradicts its records.
+    /// Sets timestamp type and maximum timestamp by the topic's configuration. A CRC is linear, so the new checksum follows from the
+    /// change of the header, without reading the records again.
     /// </summary>
     /// <returns>The stored maximum timestamp.</returns>
     public long StampTime(long appendTimeMs)
@@ -97,9 +99,12 @@ public readonly struct ValidatedBatch : IDisposable
         if (Header.TimestampType != _timestampType || Header.MaxTimestampMs != maxTimestampMs)
         {
             var batch = Bytes.Span;
+            var covered = batch[RecordBatchLayout.CrcCoveredFrom..RecordBatchLayout.HeaderSizeBytes];
+            var (oldHeaderCrc, oldCrc) = (Crc32C.Compute(covered), BinaryPrimitives.ReadUInt32BigEndian(batch[RecordBatchLayout.CrcAt..]));
             RecordBatchHeaderWriter.WriteAttributes(batch, RecordBatchHeaderWriter.Attributes(Header, Header.Codec, _timestampType));
             RecordBatchHeaderWriter.WriteMaxTimestamp(batch, maxTimestampMs);
-            RecordBatchHeaderWriter.WriteCrc(batch);
+            var crc = Crc32C.Combine(oldHeaderCrc ^ Crc32C.Compute(covered), oldCrc, batch.Length - RecordBatchLayout.HeaderSizeBytes);
+            BinaryPrimitives.WriteUInt32BigEndian(batch[RecordBatchLayout.CrcAt..], crc);
         }
 
         return maxTimestampMs;
