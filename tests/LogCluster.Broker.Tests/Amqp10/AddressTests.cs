@@ -25,6 +25,21 @@ public sealed class AddressTests
         );
 
     [Fact]
+    public void A_burst_of_attaches_does_not_delay_the_declaration_of_another_connection() =>
+        Amqp10Nodes.Run(
+            async (_, client, channel) =>
+            {
+                var attaches = Enumerable.Range(0, 60).Select(index => client.SenderAsync($"jobs{index}")).ToList();
+                await Task.WhenAny(attaches);
+
+                await channel.DeclareAsync("other");
+
+                Assert.InRange(attaches.Count(attach => attach.IsCompleted), 1, 20);
+                await Task.WhenAll(attaches);
+            }
+        );
+
+    [Fact]
     public void Automatic_creation_can_be_disabled() =>
         Amqp10Nodes.Run(
             async (_, client, channel) =>
@@ -82,7 +97,7 @@ public sealed class AddressTests
     [InlineData("temporary-topic")]
     public void A_dynamic_node_belongs_to_its_connection_and_ends_with_its_link(string kind) =>
         Amqp10Nodes.Run(
-            async (broker, client, _) =>
+            async (broker, client, channel) =>
             {
                 var (owner, stranger) = (await client.AttachAsync(Target(null, kind)), await broker.OpenAmqp10Async());
                 var address = owner.Terminus[0].Text;
@@ -92,8 +107,9 @@ public sealed class AddressTests
                 );
                 Assert.Equal("Detach amqp:resource-locked", await stranger.AttachAsync(Source(address, kind)).ErrorAsync());
                 Assert.Equal(Descriptor.Accepted, await (await stranger.SenderAsync(address)).SendAsync("reply"));
+                await channel.FillAsync(address!, "reply over AMQP 0-9-1");
                 await Task.WhenAll(receiver.FlowAsync(5, drains: true), wildcard.FlowAsync(5, drains: true));
-                Assert.Equal((1, 0), (receiver.Deliveries.Count, wildcard.Deliveries.Count));
+                Assert.Equal((2, 0), (receiver.Deliveries.Count, wildcard.Deliveries.Count));
                 await receiver.DetachAsync();
                 await owner.DetachAsync();
                 Assert.Equal("Detach amqp:not-found", await stranger.SenderAsync(address).ErrorAsync());

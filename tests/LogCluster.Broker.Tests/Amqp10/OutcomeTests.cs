@@ -33,6 +33,38 @@ public sealed class OutcomeTests
         );
 
     [Fact]
+    public void Broker_restarts_count_as_one_failure()
+    {
+        using var broker = AmqpNodes.One();
+        broker.Run(async () => await (await (await broker.OpenAmqp10Async()).SenderAsync("jobs")).SendAsync("job"));
+        foreach (var count in new[] { 0, 1, 1 })
+        {
+            broker.Run(async () =>
+                Assert.Equal(count, (await (await (await broker.OpenAmqp10Async()).ReceiverAsync("jobs")).NextAsync()).FailureCount)
+            );
+            broker.Stop();
+            broker.Start();
+        }
+    }
+
+    [Theory]
+    [InlineData("\0SwA", true)]
+    [InlineData("\0SsE\0SwA", false)]
+    [InlineData("text", false)]
+    public void An_encoded_body_from_the_other_protocol_is_delivered_as_its_sections(string body, bool isEncoded) =>
+        Amqp10Nodes.Run(
+            async (_, client, channel) =>
+            {
+                var receiver = await client.ReceiverAsync("jobs");
+
+                await channel.PublishAsync("", "jobs", body, new() { ["type"] = "amqp-1.0" });
+
+                var delivery = await receiver.NextAsync();
+                Assert.Equal((body, isEncoded), (delivery.Body, delivery.Sections.HasEncodedBody));
+            }
+        );
+
+    [Fact]
     public void Poison_messages_but_no_expired_ones_reach_a_dead_letter_queue_that_discards_nothing() =>
         Amqp10Nodes.Run(
             async (broker, client, channel) =>

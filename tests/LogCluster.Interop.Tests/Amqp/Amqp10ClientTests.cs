@@ -153,13 +153,17 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     public async Task Logctl_shows_links_and_typed_bodies_and_redrives_the_same_message()
     {
         var session = await ConnectAsync();
-        using var sent = new Message(new Map { ["boxes"] = 12 }) { Properties = new() { Subject = "refill" } };
+        using var sent = new Message(new Map { ["boxes"] = 12 })
+        {
+            Properties = new() { Subject = "refill", MessageId = "m1" },
+        };
         await new SenderLink(session, "out", "stock").SendAsync(sent);
         var receiver = new ReceiverLink(session, "in", "stock");
         using var first = await receiver.ReceiveAsync(Wait.DefaultTimeout);
         Assert.Matches(@"receiver\s+stock", await Logctl("queues links").OutputAsync());
         Assert.Contains("AMQP 1.0", await Logctl("queues connections").OutputAsync());
         Assert.Contains("""{"boxes":12}""", await Logctl("queues peek stock").OutputAsync());
+        Assert.Contains("boxes", await Logctl("search stock-queue --id m1").OutputAsync());
         receiver.Reject(first);
         await Wait.UntilAsync(async () =>
             (await Logctl("queues peek stock.DLQ -o json").TryAsync()).Output.Contains("refill", StringComparison.Ordinal)

@@ -14,7 +14,7 @@ internal static class DeliveryEncoder
     /// <summary>Writes everything that precedes the message body, and returns what follows it.</summary>
     public static ReadOnlyMemory<byte> WritePrefix(ValueWriter writer, AmqpMessage message, DeliveryHistory history)
     {
-        var sections = message.Properties.ToSections();
+        var sections = message.Properties.ToSections(message.Body);
         writer
             .List(Descriptor.Header)
             .Flag(sections.IsDurable)

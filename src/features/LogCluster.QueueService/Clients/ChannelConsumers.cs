@@ -397,7 +397,10 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
 
             Deliver(consumer.Tag, new(message.IsRedelivered, message.FailureCount), content);
             content.Release();
-            Track(new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch), consumer.NoAck && !channel.HasFailed);
+            Track(
+                new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch) { HasFailedBefore = message.FailureCount > 0 },
+                consumer.NoAck && !channel.HasFailed
+            );
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
             consumer.Status = ConsumerStatus.Active;
             _passedOver.Remove(feed);

@@ -179,12 +179,8 @@ internal sealed class ChannelPublisher
         {
             foreach (var key in _keys)
                 _session.Permissions.RequireKey(PermissionKind.Write, exchange, key);
-            var work = new RoutingWork(RoutingTable.StepsMax);
-            routed.IsDenied = _session.Topology.Route(exchange, _keys, request.Message.Properties, routed.Queues, work) is not null;
-            Charge(work.ChargedSteps);
-            return work.IsExceeded
-                ? throw AmqpException.Precondition($"the message is too costly to route from {exchange}; use fewer or shorter keys")
-                : routed;
+            RouteThrough(exchange, _keys, request.Message.Properties, routed);
+            return routed;
         }
 
         foreach (var key in _keys)
@@ -192,12 +188,30 @@ internal sealed class ChannelPublisher
             if (ReplyConsumer.TryParse(key) is { } address)
                 (routed.Replies ??= []).Add(address);
             else if (_session.FindDirectTarget(key) is { } queue)
-                routed.Queues.Add(queue);
+                AddDirectTarget(queue, routed);
         }
 
         if (routed.Replies is not null)
             _session.RequireVirtualHost();
         return routed;
+    }
+
+    /// <summary>Adds a queue or, if it stands for a temporary topic, the subscribers. A responder knows only the name.</summary>
+    private void AddDirectTarget(AmqpQueue queue, Routed routed)
+    {
+        if (Declarations.IsGenerated(queue.Name) && _session.Topology.FindExchange(queue.VirtualHost, queue.Name) is { } topic)
+            RouteThrough(topic, [""], routed.Message.Properties, routed);
+        else
+            routed.Queues.Add(queue);
+    }
+
+    private void RouteThrough(AmqpExchange exchange, List<string> keys, MessageProperties properties, Routed routed)
+    {
+        var work = new RoutingWork(RoutingTable.StepsMax);
+        routed.IsDenied = _session.Topology.Route(exchange, keys, properties, routed.Queues, work) is not null;
+        Charge(work.ChargedSteps);
+        if (work.IsExceeded)
+            throw AmqpException.Precondition($"the message is too costly to route from {exchange}; use fewer or shorter keys");
     }
 
     /// <summary>Charges routing work to the user, and pauses the connection while the user is throttled.</summary>

@@ -67,6 +67,8 @@ internal sealed class ClientSession
 
     public SessionOutput Output => field ??= new(this);
 
+    public CreationLimiter Creations => field ??= new(this);
+
     public AmqpContext Node => QueueFrontend.Node;
 
     public TopologyCache Topology => QueueFrontend.Topology;

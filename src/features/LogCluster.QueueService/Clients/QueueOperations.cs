@@ -115,7 +115,10 @@ internal sealed class QueueOperations(ClientSession session)
         request = Normalized(request, known);
         if (request.Passive && isMissing)
             throw session.NotFound(Kind, name);
-        await (isMissing ? CreateAsync(name, request) : session.ConfirmKnownAsync());
+        if (!isMissing)
+            await session.ConfirmKnownAsync();
+        else
+            await (IsInMemory(request) ? CreateAsync(name, request) : session.Creations.RunAsync(() => CreateAsync(name, request)));
         if (session.Topology.FindQueue(session.VirtualHost, name) is not { } queue || queue.IsLost(Node.Image))
             return null;
         session.Unlocked(queue);

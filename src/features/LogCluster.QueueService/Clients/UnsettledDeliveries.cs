@@ -64,6 +64,9 @@ internal sealed record UnsettledDelivery(ulong Tag, Attachment Attachment, Chann
     /// <summary>The settlement to apply if the open transaction commits.</summary>
     public Settlement? Pending { get; set; }
 
+    /// <summary>Whether an earlier delivery of the message has failed.</summary>
+    public bool HasFailedBefore { get; init; }
+
     /// <summary>The acknowledgement deadline, on the monotonic clock.</summary>
     public long TimeoutAtMs { get; set; }
 }

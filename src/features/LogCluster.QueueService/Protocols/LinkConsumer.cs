@@ -126,6 +126,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     {
         _replies?.End();
         _memory.Set(0);
+        // A close by the broker must flag messages as redelivered, but repeated restarts must not use up their delivery limit.
+        foreach (var delivery in _consumers.Unsettled.All.Where(one => Session.IsForced && one.HasFailedBefore).ToList())
+            _consumers.Settle(delivery, Settlement.Returned);
         return _consumers.CloseAsync(isOrderly ? Settlement.Returned : Settlement.Requeued);
     }
 

@@ -66,7 +66,9 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     public BasicProperties ToBasic(bool hasBody = true) => IsAmqp10 ? PropertyConversion.ToBasic(Sections, hasBody) : Basic;
 
     /// <summary>Returns the sections for an AMQP 1.0 consumer.</summary>
-    public MessageSections ToSections() => IsAmqp10 ? Sections : PropertyConversion.ToSections(Basic);
+    /// <param name="body">The message body, which the AMQP 0-9-1 type amqp-1.0 marks as already encoded.</param>
+    public MessageSections ToSections(ReadOnlyMemory<byte> body = default) =>
+        IsAmqp10 ? Sections : PropertyConversion.ToSections(Basic, body);
 
     /// <summary>Validates stored properties. Throws <see cref="AmqpException"/> if they are malformed.</summary>
     public void Check()

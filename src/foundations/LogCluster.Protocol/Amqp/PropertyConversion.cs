@@ -9,6 +9,7 @@ internal static class PropertyConversion
     public const string CcAnnotation = "x-cc";
 
     private const string TypeAnnotation = "x-basic-type";
+    private const string EncodedBodyType = "amqp-1.0";
     private const string QueueAddressPrefix = "/queues/";
 
     /// <summary>Returns the annotations that begin with x-, followed by the application properties with other names.</summary>
@@ -42,7 +43,7 @@ internal static class PropertyConversion
         TryAdd("content_type", sections[PropertyField.ContentType].Text);
         TryAdd("content_encoding", sections[PropertyField.ContentEncoding].Text);
         TryAdd("app_id", sections[PropertyField.GroupId].Text);
-        TryAdd("type", hasBody && sections.HasEncodedBody ? "amqp-1.0" : sections.Annotations[TypeAnnotation].Text);
+        TryAdd("type", hasBody && sections.HasEncodedBody ? EncodedBodyType : sections.Annotations[TypeAnnotation].Text);
         var basic = BasicProperties.Of(fields);
         return headers.Count == 0 ? basic : basic.WithFittingHeaders(headers, required: []);
 
@@ -61,7 +62,7 @@ internal static class PropertyConversion
         }
     }
 
-    public static MessageSections ToSections(BasicProperties basic) =>
+    public static MessageSections ToSections(BasicProperties basic, ReadOnlyMemory<byte> body) =>
         MessageSections.Of(writer =>
         {
             var fields = basic.ToFields().ToDictionary(field => field.Name, StringComparer.Ordinal);
@@ -82,8 +83,22 @@ internal static class PropertyConversion
             // Application properties may have only simple types (section 3.2.5).
             if (basic.Headers.Fields.Where(header => !IsAnnotation(header) && header.Type is not ('F' or 'A')).ToList() is [_, ..] simple)
                 writer.Describe(Descriptor.ApplicationProperties).Table(simple);
-            writer.Describe(Descriptor.Data).Binary([]);
+            if (type.Text != EncodedBodyType || !IsEncodedBody(body))
+                writer.Describe(Descriptor.Data).Binary([]);
         });
+
+    /// <summary>Returns whether the bytes are only body sections. Any other section would let a publisher forge properties.</summary>
+    private static bool IsEncodedBody(ReadOnlyMemory<byte> body)
+    {
+        try
+        {
+            return TypedValue.Read(body).Descriptor >= Descriptor.Data && !MessageSections.Split(body).Body.IsEmpty;
+        }
+        catch (AmqpException)
+        {
+            return false;
+        }
+    }
 
     private static void WriteProperties(ValueWriter writer, Func<string, Field> find)
     {

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Registry;
@@ -77,6 +78,7 @@ public sealed partial record RecordFilter
         "id",
         "MessageId",
         "message-id",
+        "message_id",
         "ce_id",
         "cap-msg-id",
     };
@@ -110,8 +112,14 @@ public sealed partial record RecordFilter
     private bool IsKey(byte[]? json) =>
         json is not null && (Key.AsSpan().SequenceEqual(json) || (json is [(byte)'"', ..] && JsonElement.Parse(json).ValueEquals(Key)));
 
+    /// <summary>Searches the record headers, and the properties and typed headers of an AMQP message.</summary>
     private static bool HasHeader(ConsumedRecord record, Func<string, bool> isNamed, string value) =>
-        record.Headers.Any(header => isNamed(header.Key) && Encoding.UTF8.GetString(header.Value ?? []) == value);
+        record.Headers.Any(header => isNamed(header.Key) && Encoding.UTF8.GetString(header.Value ?? []) == value)
+        || (
+            MessageHead.Find(record.Headers) is { } head
+            && head.Concat(head["headers"]?.AsObject() ?? [])
+                .Any(property => isNamed(property.Key) && $"{property.Value}" is var text && (text == value || text == $"urn:uuid:{value}"))
+        );
 
     private bool HasText(byte[]? bytes)
     {

@@ -179,7 +179,13 @@ internal sealed class MigrationPlan
                 .Distinct(StringComparer.Ordinal)
                 .Where(name => name.Length > 0 && !name.Contains(" 0-9", StringComparison.Ordinal))
         )
-            Remarks.Add(new($"{protocol} (connections)", "only AMQP 0-9-1 clients can be migrated", IsObstacle: true));
+            Remarks.Add(
+                new(
+                    $"{protocol} (connections)",
+                    "messages are migrated over AMQP 0-9-1, which cannot express all properties of other protocols",
+                    IsObstacle: true
+                )
+            );
     }
 
     /// <summary>A queue keeps the rules that it is declared with, so the target must have those of the source first.</summary>

@@ -24,6 +24,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     private readonly Channel<BasicGetResult> _delivered = Channel.CreateUnbounded<BasicGetResult>();
     private string? _detour;
     private long _movedCount;
+    private bool _hasWarned;
 
     /// <summary>The exchange for the messages whose key is not the name of their queue.</summary>
     public static string DetourOf(SourceQueue queue) => $"moved.{queue.Name}";
@@ -106,6 +107,14 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     /// <summary>It keeps refused messages and tries them again, because a quorum queue drops those that return too often.</summary>
     private async Task ForwardAsync(List<BasicGetResult> batch, CancellationToken stop)
     {
+        if (!_hasWarned && batch.Exists(message => message.BasicProperties.Type == "amqp-1.0"))
+        {
+            _hasWarned = true;
+            await Console.Error.WriteLineAsync(
+                SafeText.Escape($"The queue {queue.Name} contains AMQP 1.0 messages. They lose properties such as subject and to.")
+            );
+        }
+
         var refused = await TryForwardAsync(batch);
         if (refused.Count > 0)
             await Console.Error.WriteLineAsync(
