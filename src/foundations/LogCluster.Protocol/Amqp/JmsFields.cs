@@ -1,0 +1,53 @@
+using System.Text;
+using LogCluster.Rules.Selectors;
+
+namespace LogCluster.Protocol.Amqp;
+
+/// <summary>Presents a message of either AMQP version to selectors, with the values that a Qpid JMS consumer sees.</summary>
+public sealed class JmsFields(MessageProperties properties) : SelectorInput
+{
+    public const byte DefaultPriority = 4;
+
+    private const int BytesPerStep = 4;
+
+    private MessageSections? _sections;
+
+    protected override object? Read(string identifier)
+    {
+        Steps += properties.Bytes.Length / BytesPerStep;
+        var message = _sections ??= properties.ToSections();
+        return identifier switch
+        {
+            "JMSDeliveryMode" => message.IsDurable ? "PERSISTENT" : "NON_PERSISTENT",
+            "JMSPriority" => Math.Min(9L, message.Priority ?? DefaultPriority),
+            "JMSMessageID" => IdOf(message[PropertyField.MessageId]) switch
+            {
+                { } id when !id.StartsWith("ID:", StringComparison.Ordinal) => $"ID:AMQP_NO_PREFIX:{id}",
+                var id => id,
+            },
+            CorrelationIdName => IdOf(message[PropertyField.CorrelationId]),
+            "JMSTimestamp" => message[PropertyField.CreationTime].Number ?? 0,
+            "JMSExpiration" => message[PropertyField.AbsoluteExpiryTime].Number ?? 0,
+            "JMSType" => message[PropertyField.Subject].Text,
+            "JMSXGroupID" => message[PropertyField.GroupId].Text,
+            "JMSXGroupSeq" => message[PropertyField.GroupSequence].Number,
+            "JMSXUserID" => message.UserId,
+            _ => ValueOf(Find(message.ApplicationProperties, identifier)),
+        };
+    }
+
+    private static TypedValue Find(TypedValue map, string name) =>
+        Ascii.IsValid(name) ? map[name] : map.Entries.FirstOrDefault(entry => entry.Key.Text == name).Value;
+
+    private static object? ValueOf(TypedValue value) =>
+        value.IsNull ? null : value.Text ?? (object?)value.Number ?? (object?)value.Flag ?? (object?)value.ToField().Real ?? value.Code;
+
+    private static string? IdOf(TypedValue id) =>
+        id switch
+        {
+            { IsNull: true } or { IsText: true } => id.Text,
+            { Code: FormatCode.Uuid } => $"ID:AMQP_UUID:{new Guid(id.Data.Span, bigEndian: true)}",
+            { IsBinary: true } => $"ID:AMQP_BINARY:{Convert.ToHexString(id.Data.Span)}",
+            _ => $"ID:AMQP_ULONG:{id.ToField()}",
+        };
+}

@@ -1,0 +1,193 @@
+using static LogCluster.Rules.Selectors.SelectorOperators;
+
+namespace LogCluster.Rules.Selectors;
+
+/// <summary>
+/// Parses a selector by recursive descent. A chain of operators becomes a loop, so only parentheses and prefixes count as nesting.
+/// <code>
+/// or         = and { OR and }
+/// and        = not { AND not }
+/// not        = NOT not | predicate
+/// predicate  = sum [ comparison sum | IS [NOT] NULL | [NOT] ( BETWEEN sum AND sum | IN list | LIKE text [ESCAPE text] ) ]
+/// sum        = product { (+ | -) product }
+/// product    = operand { (* | / | %) operand }
+/// operand    = (+ | -) operand | "(" or ")" | literal | identifier
+/// </code>
+/// </summary>
+internal sealed class SelectorParser(string text)
+{
+    private const int DepthMax = 100;
+
+    private readonly SelectorLexer _lexer = new(text);
+    private Token _token;
+    private int _depth;
+
+    public Expression Parse()
+    {
+        Advance();
+        var root = Require(ValueKind.Condition, ParseOr());
+        return _token.Symbol == "" ? root : throw Expected("an operator");
+    }
+
+    private static Expression Condition(Func<SelectorInput, bool?> evaluate) => new(ValueKind.Condition, input => Box(evaluate(input)));
+
+    private static Expression Not(Expression operand) => Condition(input => !(operand.Evaluate(input) as bool?));
+
+    private static Expression Constant(ValueKind kind, object? value) => new(kind, _ => value) { Constant = value };
+
+    private static Expression Comparison(string symbol, Expression left, Expression right) =>
+        Condition(input => Compare(symbol, left.Evaluate(input), right.Evaluate(input))) with
+        {
+            CorrelationId = (symbol, left.Identifier ?? right.Identifier) is ("=", SelectorInput.CorrelationIdName)
+                ? (left.Constant ?? right.Constant) as string
+                : null,
+        };
+
+    private static Expression TextCondition(Expression operand, Func<string, SelectorInput, bool> matches) =>
+        Condition(input => operand.Evaluate(input) is { } value ? value is string found && matches(found, input) : null);
+
+    private Expression ParseOr() => ParseJunction("OR", () => ParseJunction("AND", ParseNot));
+
+    private Expression ParseJunction(string symbol, Func<Expression> parseOperand)
+    {
+        List<Expression> operands = [parseOperand()];
+        if (_token.Symbol != symbol)
+            return operands[0];
+        Require(ValueKind.Condition, operands[0]);
+        while (Accept(symbol))
+            operands.Add(Require(ValueKind.Condition, parseOperand()));
+        var isOr = symbol == "OR";
+        return Condition(input => Combine(operands, decisive: isOr, input)) with
+        {
+            CorrelationId = isOr ? null : operands.Find(operand => operand.CorrelationId is not null)?.CorrelationId,
+        };
+    }
+
+    private Expression ParseNot() => Accept("NOT") ? Not(Require(ValueKind.Condition, Nested(ParseNot))) : ParsePredicate();
+
+    private Expression ParsePredicate()
+    {
+        var left = ParseSum();
+        if (_token.Symbol is "=" or "<>" or "<" or "<=" or ">" or ">=")
+            return Comparison(Advance().Symbol!, left, ParseSum());
+        var (isNullTest, isNegated) = (Accept("IS"), Accept("NOT"));
+        if (isNullTest)
+        {
+            Expect("NULL");
+            return Condition(input => left.Evaluate(input) is null != isNegated);
+        }
+
+        if (Accept("BETWEEN"))
+            return ParseBetween(left, isNegated);
+        var predicate =
+            Accept("IN") ? ParseIn(left)
+            : Accept("LIKE") ? ParseLike(left)
+            : isNegated ? throw Expected("BETWEEN, IN or LIKE")
+            : left;
+        return isNegated ? Not(predicate) : predicate;
+    }
+
+    private Expression ParseBetween(Expression operand, bool isNegated)
+    {
+        var low = ParseSum();
+        Expect("AND");
+        var high = ParseSum();
+        return Condition(input =>
+        {
+            var (value, min, max) = (operand.Evaluate(input), low.Evaluate(input), high.Evaluate(input));
+            return isNegated ? Compare("<", value, min) | Compare(">", value, max) : Compare(">=", value, min) & Compare("<=", value, max);
+        });
+    }
+
+    private Expression ParseIn(Expression operand)
+    {
+        Expect("(");
+        var members = new HashSet<string>(StringComparer.Ordinal) { ParseText() };
+        while (Accept(","))
+            members.Add(ParseText());
+        Expect(")");
+        var lengthMax = members.Max(member => member.Length);
+        return TextCondition(operand, (value, _) => value.Length <= lengthMax && members.Contains(value));
+    }
+
+    private Expression ParseLike(Expression operand)
+    {
+        var (index, pattern, escape) = (_token.Index, ParseText(), Accept("ESCAPE") ? ParseText() : null);
+        return escape is null or [_]
+            ? TextCondition(operand, new LikePattern(pattern, escape?[0]).Matches)
+            : throw SelectorLexer.Error(index, "the ESCAPE of this pattern must be one character");
+    }
+
+    private Expression ParseSum() => ParseArithmetic("+-", () => ParseArithmetic("*/%", ParseOperand));
+
+    private Expression ParseArithmetic(string symbols, Func<Expression> parseOperand)
+    {
+        var (first, steps) = (parseOperand(), new List<(char Symbol, Expression Operand)>());
+        while (_token.Symbol is [var symbol] && symbols.Contains(symbol, StringComparison.Ordinal))
+        {
+            Require(ValueKind.Number, first);
+            Advance();
+            steps.Add((symbol, Require(ValueKind.Number, parseOperand())));
+        }
+
+        return steps is []
+            ? first
+            : new(ValueKind.Number, input =>
+                steps.Aggregate(first.Evaluate(input), (left, step) => Calculate(step.Symbol, left, step.Operand.Evaluate(input)))
+            );
+    }
+
+    private Expression ParseOperand()
+    {
+        switch (Advance())
+        {
+            case { Identifier: { } name }:
+                return new(ValueKind.Any, input => input[name]) { Identifier = name };
+            case { Literal: { } value }:
+                return Constant(value is string ? ValueKind.Text : ValueKind.Number, value);
+            case { Symbol: ("TRUE" or "FALSE") and var truth }:
+                return Constant(ValueKind.Condition, truth == "TRUE");
+            case { Symbol: "NULL" }:
+                return Constant(ValueKind.Any, value: null);
+            case { Symbol: [('+' or '-') and var sign] }:
+                var operand = Require(ValueKind.Number, Nested(ParseOperand));
+                return new(ValueKind.Number, input => Calculate(sign, 0L, operand.Evaluate(input)));
+            case { Symbol: "(" }:
+                var inner = Nested(ParseOr);
+                Expect(")");
+                return inner;
+            case var other:
+                throw SelectorLexer.Error(other.Index, "expected a value or an identifier");
+        }
+    }
+
+    private string ParseText() => _token.Literal is string ? (string)Advance().Literal! : throw Expected("a string in single quotes");
+
+    private Expression Nested(Func<Expression> parse)
+    {
+        var inner = ++_depth <= DepthMax ? parse() : throw Expected($"at most {DepthMax} levels of nesting");
+        _depth--;
+        return inner;
+    }
+
+    private Expression Require(ValueKind kind, Expression parsed) =>
+        parsed.Kind == kind || parsed.Kind == ValueKind.Any
+            ? parsed
+            : throw Expected($"a {(kind == ValueKind.Number ? "number" : "condition")} before this position");
+
+    private Token Advance()
+    {
+        (var current, _token) = (_token, _lexer.Next());
+        return current;
+    }
+
+    private bool Accept(string symbol) => _token.Symbol == symbol && Advance().Symbol == symbol;
+
+    private void Expect(string symbol)
+    {
+        if (!Accept(symbol))
+            throw Expected(symbol);
+    }
+
+    private FormatException Expected(string expectation) => SelectorLexer.Error(_token.Index, $"expected {expectation}");
+}
