@@ -25,6 +25,8 @@ public static class QueueText
         if (Array.Find(queue.Bindings, binding => binding.IsDead) is { } dead)
             yield return $"The binding from {dead.Source} routes nothing, because the user who created it no longer has the required "
                 + "permission. Recreate it as another user.";
+        if (queue is { IsFull: true, Subscription: not null })
+            yield return "It is full, so the publishers of its topic are blocked.";
         if (queue.MissingExchange is { } missing)
             yield return $"Its dead letters are discarded, because the exchange {missing} does not exist.";
     }
@@ -33,6 +35,10 @@ public static class QueueText
         queue switch
         {
             { IsDeclared: true, Figures.Ready: null } => new($"{queue.Name} is down: no node serves it now.", "logctl health"),
+            { HasOnlyUnmatched: true, Figures.Ready: { } ready } => new(
+                $"{queue.Name} has {Plural.Of(ready, "ready message")} that no consumer's selector matches.",
+                queue.Group is null ? null : $"logctl queues peek {WordsFor(queue.Name, queue.Vhost)}"
+            ),
             { Diagnosed: { } diagnosed } => VerdictText.Of(diagnosed),
             { Group: null } => new($"{queue.Name} is temporary, so it has no log and no status.", null),
             _ => new(
@@ -47,6 +53,7 @@ public static class QueueText
         queue switch
         {
             { IsDeclared: true, Figures.Ready: null } => "Down",
+            { HasOnlyUnmatched: true } => "Unmatched",
             { Diagnosed: { Verdict.Condition: Condition.Stopped or Condition.NoMembers } diagnosed } => HoldsDeadLetters(diagnosed)
                 ? "DeadLetters"
                 : "NoConsumers",
@@ -79,6 +86,11 @@ public static class QueueText
             .. typed.Select(entry => (entry.Key, TextOf(entry.Value))),
         ];
     }
+
+    internal static string TitleOf(SubscriptionRow subscription) =>
+        (subscription.Name.Length > 0 ? $"subscription {subscription.Name}" : "subscriber")
+        + (subscription.ClientId.Length > 0 ? $" of client {subscription.ClientId}" : "")
+        + $" to the topic {subscription.Topic}";
 
     internal static string TitleOf(AmqpQueueStorage queue) =>
         queue.Vhost == ManagementClient.DefaultHost ? queue.Name : $"{queue.Name} of {queue.Vhost}";

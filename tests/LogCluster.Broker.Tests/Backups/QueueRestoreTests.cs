@@ -42,7 +42,7 @@ public sealed class QueueRestoreTests
             await cluster.BackUpAsync();
 
             Assert.Contains(
-                "At that time jobs had up to 2 unacknowledged messages.",
+                "At that time jobs had up to 2 outstanding messages.",
                 (await cluster.RestoreAsync(Jobs())).Notes,
                 StringComparer.Ordinal
             );

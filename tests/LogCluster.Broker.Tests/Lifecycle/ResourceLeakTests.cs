@@ -1,6 +1,7 @@
 using System.Text;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Registrations;
 using LogCluster.Broker.Tests.Support;
@@ -48,6 +49,8 @@ public sealed class ResourceLeakTests
         ["delayed exchange"] = ([], Managed("exchanges/%2F", """{"type":"x-delayed-message","arguments":{"x-delayed-type":"topic"}}""")),
         ["durable queue"] = (["QueueRecord", "BindingRecord"], Queue(isExclusive: false)),
         ["exclusive queue"] = ([], Queue(isExclusive: true)),
+        ["durable subscription"] = ([], Subscription(isDurable: true, "topic")),
+        ["shared subscription"] = ([], Subscription(isDurable: false, "topic", "shared")),
         ["schema subject"] = ([], Subject),
     };
 
@@ -166,6 +169,20 @@ public sealed class ResourceLeakTests
                 channel.Ack(await channel.NextAsync());
                 await channel.CallAsync("queue.delete", name);
                 await channel.Client.CloseAsync();
+            });
+
+    private static Action<MessageBroker, string> Subscription(bool isDurable, params string[] capabilities) =>
+        (node, name) =>
+            node.Broker.Run(async () =>
+            {
+                var client = await node.Broker.OpenAmqp10Async(new("admin", "p"), clientId: name);
+                var link = await client.AttachAsync(
+                    Amqp10Client.JmsSource(name, "n = 1", isDurable: isDurable, capabilities: capabilities)
+                );
+                await (await client.SenderAsync($"/exchanges/amq.topic/{name}")).SendNumbersAsync(2);
+                Assert.Equal(["1"], await link.TakeAsync());
+                await link.DetachAsync();
+                await client.CloseAsync();
             });
 
     private static Action<MessageBroker, string> Managed(string path, string json) =>

@@ -52,6 +52,7 @@ public sealed class OfflineStateTests
         [$"queues describe {Workers}", "has an unknown status: its state", NoQueue],
         ["queues connections"],
         ["queues links"],
+        ["queues subscriptions"],
         ["txn list", Copier, NoTransactions],
         [$"txn describe {Copier}", "orders"],
         ["txn find-hanging", "some partitions have no leader"],

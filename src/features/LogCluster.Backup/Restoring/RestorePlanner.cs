@@ -234,7 +234,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         else if (item.State != RestoreState.Failed)
             ReportConflict(item);
         if (Selection.Scope == RestoreScope.Queue && item.State == RestoreState.Pending)
-            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "unacknowledged message")}.");
+            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "outstanding message")}.");
     }
 
     private long CountOpen(QueueRecord queue)

@@ -45,7 +45,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
 
         var hints = HintsOf(chosen.Deleted.Where(item => !RestoreOrigin.IsRecovered(item, node.Image)), chosen.Losses);
         if (chosen.Topics.Count == 0 && chosen.Scope != RestoreScope.All)
-            throw new InvalidDataException(string.Join(". ", hints.Prepend($"the backup of {Show(chosen.Point.TimeMs)} has no {Wanted}")));
+            throw new InvalidDataException(string.Join(". ", hints.Prepend($"restore point {Show(chosen.Point.TimeMs)} has no {Wanted}")));
         notes.AddRange(hints);
         if (chosen.IsWide && Math.Max(excludedCount, chosen.Point.ExcludedCount) is > 0 and var count)
             notes.Add($"The --include and --exclude patterns had omitted {Plural.Of(count, "topic")} from this backup.");

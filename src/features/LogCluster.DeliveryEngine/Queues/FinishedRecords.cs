@@ -16,11 +16,8 @@ public sealed class FinishedRecords : IFinishedRecords
     private readonly IMessageFormat _format;
     private readonly StateRanges _done = new();
 
-    /// <summary>Empty unless the queue has priorities; see <see cref="PriorityBacklog"/>.</summary>
-    private readonly List<long> _cursors;
-
-    /// <summary>The records below their cursors that are not done, in ascending order.</summary>
-    private readonly long[] _open;
+    /// <summary>Null unless the queue has priorities; see <see cref="PriorityBacklog"/>.</summary>
+    private readonly PriorityProgress? _priorities;
 
     /// <param name="summary">Without a <see cref="QueueOutline"/>, as from an older coordinator, its ranges are not known.</param>
     public FinishedRecords(ShareState summary, IMessageFormat format)
@@ -29,9 +26,7 @@ public sealed class FinishedRecords : IFinishedRecords
         var notes = summary.Notes ?? new();
         foreach (var span in VersionPrefix.Decode<QueueOutline>(notes.Outline)?.Done ?? [])
             _done.Merge(new(span.First, span.End - 1, DeliveryState.Archived, 0));
-        var declared = notes.Declared.IsEmpty ? new() : VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _);
-        _cursors = declared.Cursors;
-        _open = [.. declared.Open.Select(open => open.Offset).Distinct().Order()];
+        _priorities = PriorityProgress.Of(notes);
     }
 
     public long StartOffset => _summary.StartOffset;
@@ -45,15 +40,13 @@ public sealed class FinishedRecords : IFinishedRecords
         var offset = record.Offset;
         if (offset < StartOffset)
             return true;
-        if (_cursors.Count == 0)
-            return _done.From(offset)?.First <= offset;
-        return offset < _cursors[Math.Min(_format.FactsOf(record).Priority, _cursors.Count - 1)] && Array.BinarySearch(_open, offset) < 0;
+        return _priorities?.IsDone(offset, _format.FactsOf(record).Priority) ?? _done.From(offset)?.First <= offset;
     }
 
     public long ProgressWithin(long firstOffset, long endOffset)
     {
-        if (_cursors.Count > 0)
-            return _cursors.Sum(cursor => Overlap(0, cursor)) - (OpenCountBelow(endOffset) - OpenCountBelow(firstOffset));
+        if (_priorities is not null)
+            return _priorities.MeasureWithin(firstOffset, endOffset);
         var count = Overlap(0, StartOffset);
         for (var next = _done.From(firstOffset); next is { } range && range.First < endOffset; next = _done.From(range.Last + 1))
             count += Overlap(range.First, range.Last + 1);
@@ -61,6 +54,4 @@ public sealed class FinishedRecords : IFinishedRecords
 
         long Overlap(long first, long end) => Math.Max(0, Math.Min(end, endOffset) - Math.Max(first, firstOffset));
     }
-
-    private int OpenCountBelow(long offset) => Array.BinarySearch(_open, offset) is var index && index >= 0 ? index : ~index;
 }

@@ -33,5 +33,6 @@ public sealed record WaitReason(WaitCode Code, string Text, string Topic = "")
         report.WaitCauses.Add(new() { Code = Code, Topic = Topic });
     }
 
-    public override string ToString() => Text;
+    /// <summary>Returns the text for display. The stored text retains a phrase that release 0.10.0 matches.</summary>
+    public override string ToString() => Text.Replace("have lost a right", "lack a permission", StringComparison.Ordinal);
 }

@@ -31,6 +31,22 @@ public static class MessageHead
         return ObjectOf(route.Concat(properties), DepthMax);
     }
 
+    /// <summary>Returns the properties of a record. Those of a Kafka producer consist of its headers, as text.</summary>
+    internal static MessageProperties PropertiesOf(IEnumerable<KeyValuePair<string, byte[]?>> headers) =>
+        AmqpMessage.TryJoin(headers.FirstOrDefault(header => header.Key == Header).Value, [])?.Properties
+        ?? new(
+            BasicProperties
+                .Persistent.WithHeaders(
+                    FieldTable.Of(
+                        from header in headers.Reverse()
+                        let name = Encoding.UTF8.GetBytes(header.Key)
+                        where name.Length <= byte.MaxValue && header.Value is not null
+                        select new Field(name, 'S', header.Value)
+                    )
+                )
+                .Bytes
+        );
+
     /// <summary>Returns an AMQP 1.0 body of typed values as JSON, with an array for several sections. Null for any other record.</summary>
     internal static (byte[]? Json, string? Fault)? DecodeBody(byte[]? head, byte[]? body)
     {

@@ -80,7 +80,7 @@ public sealed class BackupClient(Cluster cluster)
         return status;
     }
 
-    /// <summary>Runs a restore to its end, and has a new coordinator continue with it. A cancellation ends only the wait.</summary>
+    /// <summary>Runs a restore to completion, across coordinator failovers. Cancellation stops only the wait.</summary>
     /// <param name="request">It gets the backup and the time of the preview, so the same restore point is restored.</param>
     public async Task<BackupResponse.RestoreReport> RestoreAsync(
         BackupRequest request,

@@ -1,7 +1,10 @@
 using System.Runtime.CompilerServices;
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Logs;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.Rules.Selectors;
 
 namespace LogCluster.Admin.Consumers;
 
@@ -16,18 +19,33 @@ public sealed class OpenMessages
     /// <summary>Lacks the partitions whose coordinator does not say which records are acknowledged.</summary>
     private readonly Dictionary<TopicPartition, List<QueueOutline.OffsetSpan>> _live = [];
 
+    private readonly Dictionary<TopicPartition, PriorityProgress> _priorities = [];
+    private byte _defaultPriority;
+    private MessageSelector? _selector;
+
     private OpenMessages(RecordFetcher fetcher) => _fetcher = fetcher;
 
-    /// <summary>False if acknowledged messages may be among them: with priorities, on Apache Kafka, or on an older node.</summary>
+    /// <summary>False if acknowledged messages may be among them: with unknown priorities, on Apache Kafka, or on an older node.</summary>
     public bool IsExact { get; private set; } = true;
 
     /// <summary>The offset after the last message, for each partition that has any.</summary>
     internal Dictionary<TopicPartition, long> Ends { get; } = [];
 
-    public static async Task<OpenMessages> FindAsync(AdminClient admin, string group)
+    /// <param name="defaultPriority">The priority of messages without one; null if that is unknown.</param>
+    /// <param name="selector">Null for all messages.</param>
+    public static async Task<OpenMessages> FindAsync(
+        AdminClient admin,
+        string group,
+        byte? defaultPriority = null,
+        MessageSelector? selector = null
+    )
     {
         var states = await admin.Commits.OutlineAsync(group);
-        var found = new OpenMessages(await admin.Records.OpenAsync(states.Keys));
+        var found = new OpenMessages(await admin.Records.OpenAsync(states.Keys))
+        {
+            _defaultPriority = defaultPriority ?? 0,
+            _selector = selector,
+        };
         foreach (var (id, state) in states)
         {
             var end = found._fetcher.Ends[id];
@@ -36,6 +54,8 @@ public sealed class OpenMessages
                 found.Ends[id] = end;
             if (state.Queue?.Outline is { HasPriorities: false } outline)
                 found._live[id] = outline.Live;
+            else if (defaultPriority is not null && state.Queue?.Priorities is { } progress)
+                found._priorities[id] = progress;
             else
                 found.IsExact &= start == end || state.Queue?.Open >= end - start;
         }
@@ -62,6 +82,8 @@ public sealed class OpenMessages
     {
         await foreach (var record in _fetcher.ReadAsync(cancellation))
         {
+            if ((_selector is not null || _priorities.Count > 0) && !IsWanted(record))
+                continue;
             var spans = _live.GetValueOrDefault(record.Partition);
             var next = spans?.Find(span => record.Offset < span.End);
             if (spans is null || next?.First <= record.Offset)
@@ -72,5 +94,12 @@ public sealed class OpenMessages
                     Math.Min(next.First, Ends[record.Partition])
                 );
         }
+    }
+
+    private bool IsWanted(ConsumedRecord record)
+    {
+        var properties = MessageHead.PropertiesOf(record.Headers);
+        return _priorities.GetValueOrDefault(record.Partition)?.IsDone(record.Offset, properties.Priority ?? _defaultPriority) != true
+            && _selector?.Matches(new JmsFields(properties)) != false;
     }
 }

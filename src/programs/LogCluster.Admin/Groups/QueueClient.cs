@@ -133,6 +133,9 @@ public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long?
     /// <summary>Null unless it was asked for, and on Apache Kafka or an older node.</summary>
     internal QueueOutline? Outline { get; private init; }
 
+    /// <summary>Null unless the outline was requested, and the queue has priorities.</summary>
+    internal PriorityProgress? Priorities { get; private init; }
+
     public long? Available => Open is { } open ? Math.Max(0, open - (Acquired + Waiting ?? 0)) : null;
 
     internal static QueueState Of(long lag, QueueNotes? notes) =>
@@ -140,6 +143,7 @@ public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long?
         {
             WaitReason = WaitReason.Of(notes),
             IsConsumed = notes?.IsConsumed == true,
+            Priorities = notes is { Outline.IsEmpty: false } ? PriorityProgress.Of(notes) : null,
             Outline = notes is null ? null : VersionPrefix.Decode<QueueOutline>(notes.Outline),
         };
 }

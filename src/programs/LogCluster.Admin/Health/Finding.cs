@@ -1,3 +1,4 @@
+using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
@@ -27,7 +28,9 @@ public abstract record Finding
                 or BackupDamaged
                 or BackupWithoutKey
                 or RestoreIncomplete
-                or RestoreUnreleased;
+                or RestoreUnreleased
+                or SubscriberSlow
+                or SubscriptionAbandoned;
 
     public sealed record NoService : Finding;
 
@@ -177,6 +180,12 @@ public abstract record Finding
 
     /// <summary>An AMQP binding, alternate exchange, dead-letter route or policy no longer works.</summary>
     public sealed record RouteStopped(string Description) : Finding;
+
+    /// <summary>The temporary queue of a subscriber is full, and blocks the publishers of its topic.</summary>
+    public sealed record SubscriberSlow(SubscriptionRow Subscription, string Queue, string Vhost) : Finding;
+
+    /// <summary>A durable subscription without a consumer uses much disk space.</summary>
+    public sealed record SubscriptionAbandoned(SubscriptionRow Subscription, string Queue, string Vhost, long Bytes) : Finding;
 
     public sealed record Ownerless(ResourceName Work, IReadOnlyList<string> Topics) : Finding;
 

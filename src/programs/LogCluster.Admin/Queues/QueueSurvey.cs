@@ -2,6 +2,7 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Groups;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Admin.Queues;
 
@@ -67,6 +68,9 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
             Policy = queue.Policy,
             MissingExchange = queue.MissingExchange,
             Limit = queue.Limit,
+            Subscription = queue.Subscription,
+            HasOnlyUnmatched = queue.HasOnlyUnmatched,
+            IsFull = queue.IsFull,
         };
 
     private static IEnumerable<QueueConsumer> MembersOf(DiagnosedGroup? group) =>
@@ -137,6 +141,19 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     public string? MissingExchange { get; init; }
 
     internal LengthLimit Limit { get; init; }
+
+    /// <summary>The topic subscription whose messages the queue stores; null for other queues.</summary>
+    public SubscriptionRow? Subscription { get; init; }
+
+    /// <inheritdoc cref="AmqpQueueRow.HasOnlyUnmatched"/>
+    public bool HasOnlyUnmatched { get; init; }
+
+    /// <inheritdoc cref="AmqpQueueRow.IsFull"/>
+    public bool IsFull { get; init; }
+
+    /// <summary>The priority of a message without one, if the queue has priorities.</summary>
+    public byte DefaultPriority =>
+        Subscription is not null || Arguments.Contains("x-queue-type=quorum", StringComparer.Ordinal) ? JmsFields.DefaultPriority : default;
 
     public bool IsDeclared => Vhost.Length > 0;
 

@@ -4,6 +4,7 @@ using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Queues;
+using LogCluster.Rules.Selectors;
 using LogCluster.WebConsole.Sessions;
 
 namespace LogCluster.WebConsole.Api;
@@ -68,7 +69,8 @@ internal static class QueueApi
             queue.Consumers,
             queue.Bindings,
             queue.Arguments,
-            queue.Policy
+            queue.Policy,
+            queue.Subscription
         )
         {
             Sample = queue,
@@ -93,10 +95,11 @@ internal static class QueueApi
             return $"Created {body.Name}.";
         });
 
-    private static Task<View<MessageList>> PeekAsync(Session session, string name, string vhost = "") =>
-        session.ViewAsync($"messages {vhost.Length} {vhost} {name}", async admin =>
+    private static Task<View<MessageList>> PeekAsync(Session session, string name, string vhost = "", string selector = "") =>
+        session.ViewAsync($"messages {vhost.Length} {vhost} {name.Length} {name} {selector}", async admin =>
         {
-            var messages = await OpenMessages.FindAsync(admin, (await RequireAsync(admin, name, vhost)).RequireGroup());
+            var queue = await RequireAsync(admin, name, vhost);
+            var messages = await OpenMessages.FindAsync(admin, queue.RequireGroup(), queue.DefaultPriority, ParseSelector(selector));
             var first = messages
                 .ReadAsync(CancellationToken.None)
                 .Take(MessagesMax)
@@ -106,6 +109,18 @@ internal static class QueueApi
                 messages.IsExact
             );
         });
+
+    private static MessageSelector? ParseSelector(string text)
+    {
+        try
+        {
+            return MessageSelector.Parse(text);
+        }
+        catch (FormatException e)
+        {
+            throw new AdminException($"Cannot browse the queue: {e.Message}.");
+        }
+    }
 
     private static Task<Outcome> PublishAsync(Session session, NewMessage body, string name, string vhost = "") =>
         session.ChangeAsync(async admin =>
@@ -207,8 +222,8 @@ internal static class QueueApi
 }
 
 /// <summary>
-/// A queue with its status. The condition is that of its group, Down, Temporary, NoConsumers or DeadLetters. IsHeld is null if it cannot
-/// be held.
+/// A queue with its status. The condition is that of its group, Down, Temporary, Unmatched, NoConsumers or DeadLetters. IsHeld is null if
+/// it cannot be held.
 /// </summary>
 public sealed record QueueRow(
     string Vhost,
@@ -225,7 +240,8 @@ public sealed record QueueRow(
     QueueConsumer[] Consumers,
     AmqpBindingRow[] Bindings,
     string[] Arguments,
-    string? Policy
+    string? Policy,
+    SubscriptionRow? Subscription
 )
 {
     /// <summary>The next read calculates the rates of a share group from it.</summary>

@@ -31,7 +31,7 @@ internal static class RestoreCommand
             Scoped(
                 common,
                 RestoreScope.Queue,
-                new("queue", "Restore an AMQP queue with its unacknowledged messages and bindings.", "logctl restore queue jobs")
+                new("queue", "Restore an AMQP queue with its bindings and all its outstanding messages.", "logctl restore queue jobs")
             ),
             Scoped(
                 common,
@@ -61,7 +61,7 @@ internal static class RestoreCommand
         var replicas = Parameter.WithValue<short?>(
             "--replicas",
             "N",
-            "Replication factor. Default: the original, as far as the cluster's size and default allow."
+            "Replication factor. Default: the original or the cluster default, whichever is higher, up to the broker count."
         );
         var except = Parameter.Repeatable("--except", "PATTERN", "Omit matching topics (* and ?); _schemas omits schemas. Repeatable.");
         var withUsers = new Option<bool>("--with-users") { Description = "Also restore missing users, ACLs and quotas." };
@@ -192,8 +192,8 @@ internal static class RestoreCommand
 
         Say(
             context,
-            $"Using backup {report.BackupId} at {TimeText.ToIso(report.TimeMs)}. Later records are missing, and consumers repeat "
-                + "any later work."
+            $"Using backup {report.BackupId} at {TimeText.ToIso(report.TimeMs)}. Later records are not restored, and "
+                + "consumers may reprocess some."
         );
         foreach (var moved in preview.Lowered)
             Say(context, $"Group {moved.Group} is rewound from offset {moved.From} to {moved.To} in {moved.Topic}-{moved.Partition}.");
@@ -204,7 +204,7 @@ internal static class RestoreCommand
         if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Failed))
             Say(context, "Before you try another restore point with --at, delete the partially restored topics: logctl restore cancel");
         if (report.Problem.Length > 0)
-            Say(context, $"The restore has stopped, because {report.Problem}. Rerun the command to resume.");
+            Say(context, $"The restore has stopped, because {report.Problem}. To continue it, rerun the same command.");
         if (!isPreview && report.Items.Exists(item => item.State == RestoreState.Restored))
             Say(context, "Retention, compaction and TTLs are paused for the restored topics. To resume them, run: logctl restore resume");
     }

@@ -6,6 +6,7 @@ using LogCluster.Admin.Queues;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Commands.Messages;
 using LogCluster.Cli.Output;
+using LogCluster.Rules.Selectors;
 
 namespace LogCluster.Cli.Commands.Queues;
 
@@ -45,6 +46,7 @@ internal static class QueuesCommand
             QueueChanges.Hold(common, isHeld: true),
             QueueChanges.Hold(common, isHeld: false),
             QueueChanges.Delete(common),
+            Subscriptions(common),
             Consumers(common),
             Connections(common),
             Links(common),
@@ -118,25 +120,74 @@ internal static class QueuesCommand
     private static LogctlCommand Peek(CommonOptions common)
     {
         var (count, print) = (CountOption.Create("Print the first N messages.", 10), new PrintOptions(RecordFormat.Table));
+        var selector = Parameter.WithValue<string?>("--selector", "CONDITION", "Only messages that match this JMS selector.");
         var command = new LogctlCommand(
             "peek",
             "Print ready and unacknowledged messages without consuming them or marking them as redelivered.",
             "logctl queues peek jobs",
+            "logctl queues peek orders --selector 'amount > 100'",
             "logctl queues peek parked --count 1 -o json"
         )
         {
             count,
+            selector,
         };
         var named = new QueueArgument(command);
         print.AddTo(command);
         return command.WithAction(common, async context =>
         {
             print.CheckFormat(context);
-            var messages = await OpenMessages.FindAsync(context.Admin, (await named.RequireAsync(context)).RequireGroup());
+            var (condition, queue) = (ParseSelector(context.Get(selector)), await named.RequireAsync(context));
+            var messages = await OpenMessages.FindAsync(context.Admin, queue.RequireGroup(), queue.DefaultPriority, condition);
             if (!messages.IsExact)
                 CommandContext.Errors.WriteLine("Some of these messages may already have been acknowledged out of order.");
             using var printer = print.CreatePrinter(context);
             await ConsumeCommand.PrintAsync(messages.ReadAsync(context.Cancellation), printer, context.Get(count));
+        });
+    }
+
+    private static MessageSelector? ParseSelector(string? text)
+    {
+        try
+        {
+            return MessageSelector.Parse(text);
+        }
+        catch (FormatException e)
+        {
+            throw new WrongCommandLineException($"--selector: {e.Message}.");
+        }
+    }
+
+    private static LogctlCommand Subscriptions(CommonOptions common)
+    {
+        var host = Parameter.WithValue<string?>("--vhost", "NAME", "Only this virtual host.");
+        return new LogctlCommand(
+            "subscriptions",
+            "List JMS topics and their subscriptions. To delete a subscription, delete its queue.",
+            "logctl queues subscriptions"
+        )
+        {
+            host,
+        }.WithAction(common, async context =>
+        {
+            var queues = await new QueueSurvey(context.Admin, context.Cancellation).ListAsync(context.Get(host));
+            using var rows = context.List(
+                "No subscriptions.",
+                "topic",
+                "name",
+                "client",
+                "kind",
+                "selector",
+                "ready",
+                "consumers",
+                "queue",
+                "vhost"
+            );
+            foreach (var queue in queues.OrderBy(queue => queue.Subscription?.Topic, StringComparer.Ordinal))
+            {
+                if (queue is { Subscription: { } one, Figures: var (ready, _, consumers) })
+                    rows.Write(one.Topic, one.Name, one.ClientId, one.Kind, one.Selector, ready, consumers, queue.Name, queue.Vhost);
+            }
         });
     }
 

@@ -1,0 +1,32 @@
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Connections;
+using LogCluster.Admin.Nodes;
+
+namespace LogCluster.Admin.Health;
+
+/// <summary>Warns of JMS subscriptions that block their publishers or fill a disk.</summary>
+internal static class SubscriptionChecks
+{
+    private const long AbandonedBytesMax = 1_000_000_000;
+    private const int DiskParts = 20;
+
+    public static async Task<List<Finding>> RunAsync(AdminClient admin, List<AmqpQueueRow> queues) =>
+        [.. Find(queues, queues.Exists(IsUnattended) ? await admin.Directories.DescribeAsync().IfAllowedAsync() ?? [] : [])];
+
+    public static IEnumerable<Finding> Find(List<AmqpQueueRow> queues, IEnumerable<LogDirectoryInfo> disks)
+    {
+        var largeLogs = disks
+            .SelectMany(disk => disk.Logs.Where(log => log.Bytes > AbandonedBytesMax || log.Bytes > disk.TotalBytes / DiskParts))
+            .ToLookup(log => log.Partition.Topic, log => log.Bytes, StringComparer.Ordinal);
+        foreach (var queue in queues)
+        {
+            if (queue is { IsFull: true, Subscription: { } slow })
+                yield return new Finding.SubscriberSlow(slow, queue.Name, queue.Vhost);
+            else if (IsUnattended(queue) && largeLogs.Contains(queue.Topic!))
+                yield return new Finding.SubscriptionAbandoned(queue.Subscription!, queue.Name, queue.Vhost, largeLogs[queue.Topic!].Max());
+        }
+    }
+
+    private static bool IsUnattended(AmqpQueueRow queue) =>
+        queue is { Subscription.IsDurable: true, Figures: { Consumers: 0, Ready: > 0 } };
+}

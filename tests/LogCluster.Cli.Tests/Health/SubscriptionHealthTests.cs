@@ -1,0 +1,32 @@
+using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Health;
+using LogCluster.Admin.Nodes;
+
+namespace LogCluster.Cli.Tests.Health;
+
+public sealed class SubscriptionHealthTests
+{
+    [Theory]
+    [InlineData(0, 60, false, typeof(Finding.SubscriptionAbandoned))]
+    [InlineData(0, 40, false, null)]
+    [InlineData(1, 60, false, null)]
+    [InlineData(1, 0, true, typeof(Finding.SubscriberSlow))]
+    public void Only_a_large_unattended_or_a_full_subscription_is_reported(int consumers, long bytes, bool isFull, Type? expected)
+    {
+        var queue = new AmqpQueueRow("/", "amq.sub.shop.audit", "audit", "audit")
+        {
+            Figures = new(Ready: 1, Unacknowledged: 0, consumers),
+            Arguments = [],
+            Policy = null,
+            HasDeadLetterExchange = false,
+            MissingExchange = null,
+            Limit = default,
+            Consumers = [],
+            Subscription = new("prices", "audit", "shop", "", IsDurable: !isFull, IsShared: false),
+            IsFull = isFull,
+        };
+        var disk = new LogDirectoryInfo(new(1), "/data", default, TotalBytes: 1_000, FreeBytes: 900, [new(new("audit", 0), bytes)]);
+
+        Assert.Equal(expected, SubscriptionChecks.Find([queue], [disk]).SingleOrDefault()?.GetType());
+    }
+}
