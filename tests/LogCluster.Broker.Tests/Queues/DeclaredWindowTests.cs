@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Messages;
@@ -16,6 +17,11 @@ public sealed class DeclaredWindowTests
     [Fact]
     public void Consumers_and_members_get_what_the_model_gives_them_across_fail_overs() =>
         Seeds.Pass(random => new Comparison(random, QueueFailpoints.None).Run());
+
+    /// <summary>The model has no read-ahead limit, so the window keeps its real size.</summary>
+    [Fact]
+    public void A_cursor_selects_what_the_model_gives_it_across_failovers() =>
+        Seeds.Pass(random => Knob.With((_, _, real) => real, new Comparison(random, QueueFailpoints.None) { Selects = true }.Run));
 
     [Fact]
     public void The_model_notices_a_delivery_beyond_the_stored_mark() =>
@@ -44,12 +50,16 @@ public sealed class DeclaredWindowTests
         private ShareState _stored = ShareState.None with { StartOffset = 0 };
         private ConsumerHolder[] _holders = [];
         private DeliveryWindow _window = null!;
+        private QueueCursor? _cursor;
         private long _nowMs;
 
         /// <summary>The settlements since the last write, which their channels would repeat.</summary>
         private readonly List<(int Holder, long Offset, Settlement Outcome)> _unstored = [];
 
         private IEnumerable<Message> Ready => _log.Where(message => message is { IsOpen: true, Holder: null, Death: null });
+
+        /// <summary>Whether most deliveries go to a selector that wants two thirds of the messages.</summary>
+        public bool Selects { get; init; }
 
         public void Run()
         {
@@ -59,6 +69,7 @@ public sealed class DeclaredWindowTests
                 Action act = random.Next(100) switch
                 {
                     < 28 => Append,
+                    < 49 when Selects => Select,
                     < 52 => Deliver,
                     < 74 => Settle,
                     < 78 => WorkAsMember,
@@ -83,6 +94,7 @@ public sealed class DeclaredWindowTests
         private void Load(List<long> marks)
         {
             _holders = [new(), new()];
+            _cursor = null;
             _window = new(_stored with { Ranges = [.. _ranges.All] }, _log.Count, _settings, failpoints, this)
             {
                 Marks = new(marks.Select(mark => Math.Min(mark, _log.Count))),
@@ -139,8 +151,35 @@ public sealed class DeclaredWindowTests
 
         private void Deliver()
         {
-            if (_window.NextAvailable() is not { } record)
-                return;
+            if (_window.NextAvailable() is { } record)
+                Deliver(record);
+        }
+
+        private void Select()
+        {
+            _cursor ??= _window.Cursors.Open(selects: true);
+            while (_window.Cursors.FirstRequeued is { } offset && _window.Cursors.TakeRequeued(offset))
+                Show(offset);
+            while (_window.Cursors.NextPendingFrom(_cursor.Position) is var offset && offset < _log.Count)
+            {
+                _cursor.AdvanceTo(offset + 1);
+                Show(offset);
+            }
+
+            var expected = Next(message => message.Offset % 3 > 0);
+            Assert.Equal(expected?.Offset, _cursor.Peek()?.Offset);
+            if (expected is not null)
+                Deliver(_cursor.Select());
+
+            void Show(long offset)
+            {
+                if (offset % 3 > 0 && offset < _cursor.Position)
+                    _cursor.Add(new(offset, SourceBatch.None, _log[(int)offset].Facts));
+            }
+        }
+
+        private void Deliver(OpenRecord record)
+        {
             if (!_window.Consumers.TryReserve(record))
             {
                 Store();
@@ -265,9 +304,9 @@ public sealed class DeclaredWindowTests
         private long ReadyBytes() => Ready.Sum(message => message.Facts.BodyBytes);
 
         /// <summary>A message is given up when it would be the next one.</summary>
-        private Message? Next()
+        private Message? Next(Func<Message, bool>? matches = null)
         {
-            while (Ready.MinBy(message => (-message.Facts.Priority, message.Offset)) is { } head)
+            while (Ready.Where(matches ?? (_ => true)).MinBy(message => (-message.Facts.Priority, message.Offset)) is { } head)
             {
                 if (head.ReturnCount >= _settings.DeliveryLimit)
                     head.Death = DeathReason.DeliveryLimit;

@@ -51,6 +51,13 @@ internal abstract class Backlog
     /// <summary>Ends a record that it may still contain.</summary>
     public abstract void Finish(StateRange done);
 
+    /// <summary>Ends a record that a cursor has selected, and that may lie behind any number of waiting records.</summary>
+    /// <param name="openCount">The number of open records in the window.</param>
+    public virtual void FinishSelected(StateRange done, int openCount) => Finish(done);
+
+    /// <summary>Returns the first offset from this one on that it contains.</summary>
+    public abstract long NextFrom(long offset);
+
     /// <summary>Notes a new state of a record, to be stored.</summary>
     public abstract void Record(StateRange change);
 

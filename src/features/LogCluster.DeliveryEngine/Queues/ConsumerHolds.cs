@@ -62,7 +62,10 @@ public sealed class ConsumerHolds
     /// <summary>Hands over the next available record, which the caller has reserved.</summary>
     public void Deliver(OpenRecord record, ConsumerHolder holder)
     {
-        Invariant.Check(record.State == RecordState.Available);
+        Invariant.Check(record is { State: RecordState.Available } or { State: RecordState.Blocked, IsSelected: true });
+        // The exact marks consider only the held records that are admitted.
+        if (_window.IsEarly(record))
+            _window.Marks?.OnSeen(record);
         Hold(record, holder);
     }
 

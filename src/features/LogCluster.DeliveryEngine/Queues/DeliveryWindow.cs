@@ -10,6 +10,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <para>
 /// A record is done, in the <see cref="Backlog"/>, or open. Only an open one has an object, so one that waits holds up no other. Its driver
 /// reads the log, and admits the record that the backlog names. A command for a record of the backlog opens it <i>early</i>, unread.
+/// So do the <see cref="Cursors"/>, for the records that they select.
 /// There are two kinds of <see cref="Holder"/>: the <see cref="Members"/> of a share group, and the <see cref="Consumers"/>.
 /// </para>
 /// <code>
@@ -92,6 +93,8 @@ public sealed class DeliveryWindow
         _available = new(settings.Scan.PriorityMax);
         Members = new(this, stored, failpoints);
         Consumers = new(this, failpoints);
+        Cursors = new(this, _backlog);
+        Cursors.Restore(declared, logEndOffset);
         Dead.TotalCount = stored.Notes?.Dead ?? 0;
         foreach (var annotated in declared.Annotations.Where(one => one.Offset < logEndOffset))
             Annotations[annotated.Offset] = annotated.Map.ToArray();
@@ -116,6 +119,8 @@ public sealed class DeliveryWindow
     public MemberLocks Members { get; }
 
     public ConsumerHolds Consumers { get; }
+
+    public QueueCursors Cursors { get; }
 
     public DeadRecords Dead { get; } = new();
 
@@ -162,7 +167,7 @@ public sealed class DeliveryWindow
     public int UnlimitedCount => Consumers.UnackedCount + Dead.RoutedCount;
 
     /// <summary>An estimate of its memory, without the content of the records.</summary>
-    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes;
+    public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes + Cursors.SizeBytes;
 
     /// <summary>It admits beyond its capacity if all its available records wait for the backlog.</summary>
     public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
@@ -186,6 +191,8 @@ public sealed class DeliveryWindow
 
     /// <summary>How much more may wait; negative above a limit. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
     public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
+
+    internal long LogEndOffset => _log.End;
 
     internal long MonotonicMs { get; private set; }
 
@@ -216,7 +223,7 @@ public sealed class DeliveryWindow
         }
     }
 
-    private int EarlyWaitingCount => _early.Count == 0 ? 0 : _early.Values.Count(record => record.State == RecordState.Blocked);
+    private int EarlyWaitingCount { get; set; }
 
     private bool IsOvertaken => _available.Count > 0 && Head is null;
 
@@ -255,7 +262,7 @@ public sealed class DeliveryWindow
                 Lose(record, LossReason.Retention);
             else if (Settings.ForwardsAll)
                 BeginArchiving(record, DeathReason.Due);
-            else if (!HasAttemptsLeft(record))
+            else if (!HasAttemptsLeft(record.DeliveryCount))
                 BeginArchiving(record, DeathReason.DeliveryLimit);
             else if (IsExpired(record, Consumers.RoomSinceMs))
                 BeginArchiving(record, DeathReason.Expired);
@@ -293,6 +300,7 @@ public sealed class DeliveryWindow
         if (record.State != RecordState.Blocked)
             return;
         _tally?.Move(record, -1);
+        EarlyWaitingCount -= record == read ? 0 : 1;
         if (storedState == DeliveryState.Archiving)
             BeginArchiving(record, GuessReason(record));
         else if (memberId is not null && record is { Facts.KeyHash: not null, PreviousOfKey: null })
@@ -400,6 +408,7 @@ public sealed class DeliveryWindow
         notes.DeliveryMarks = Marks?.BeginWrite() ?? [];
         var declared = new DeclaredNotes();
         _backlog.Describe(declared, _open);
+        Cursors.Describe(declared, _early.Values);
         Annotations.Describe(declared, offset => _byOffset.ContainsKey(offset) || _backlog.Contains(offset));
         // The next leader finds other deaths again by itself, or has them in the ranges.
         Dead.Describe(declared, record => Settings.HasRouter ? record.Reason == DeathReason.Rejected : _backlog is PriorityBacklog);
@@ -416,12 +425,10 @@ public sealed class DeliveryWindow
     internal OpenRecord? Open(long offset)
     {
         var record = Find(offset);
-        if (record is null && _backlog.Contains(offset))
-            _early[offset] = record = new(offset, SourceBatch.None, MessageFacts.Unknown)
-            {
-                DeliveryCount = _backlog.DeliveryCountOf(offset),
-            };
-        return record;
+        if (record is not null || !_backlog.Contains(offset))
+            return record;
+        EarlyWaitingCount++;
+        return _early[offset] = new(offset, SourceBatch.None, MessageFacts.Unknown) { DeliveryCount = _backlog.DeliveryCountOf(offset) };
     }
 
     /// <summary>A member may get a record again that it holds under the lock of a former leader.</summary>
@@ -465,7 +472,7 @@ public sealed class DeliveryWindow
     internal void Retry(OpenRecord record)
     {
         _backlog.Record(RangeOf(record, DeliveryState.Available));
-        if (HasAttemptsLeft(record))
+        if (HasAttemptsLeft(record.DeliveryCount))
             Offer(record, Settings.BackoffAfter(record.DeliveryCount));
         else
             BeginArchiving(record, DeathReason.DeliveryLimit);
@@ -473,7 +480,9 @@ public sealed class DeliveryWindow
 
     internal void Offer(OpenRecord record, long afterMs)
     {
-        if (record.PreviousOfKey is not null || IsEarly(record))
+        if (record.State != RecordState.Blocked || record.Facts.KeyHash is not null)
+            Cursors.OnRequeued(record.Offset);
+        if (record.PreviousOfKey is not null || (IsEarly(record) && !(record.IsSelected && afterMs > 0)))
         {
             Move(record, RecordState.Blocked);
             return;
@@ -519,14 +528,18 @@ public sealed class DeliveryWindow
         record.MoveTo(next);
         if (former == RecordState.Archiving)
             Dead.Remove(record);
-        // Its size is not known.
-        if (IsEarly(record))
-            _tally = null;
+        if (!IsEarly(record))
+            return;
+        var change = (next == RecordState.Blocked ? 1 : 0) - (former == RecordState.Blocked ? 1 : 0);
+        EarlyWaitingCount += change;
+        // The size of an unread record is not known.
+        _tally = record.IsSelected ? _tally : null;
+        _tally?.Move(record, change);
     }
 
     internal bool IsEarly(OpenRecord record) => _early.Count > 0 && _early.ContainsKey(record.Offset);
 
-    private bool HasAttemptsLeft(OpenRecord record) => _failpoints.HasAttemptsLeft(record.DeliveryCount, Settings.DeliveryLimit);
+    internal bool HasAttemptsLeft(int deliveryCount) => _failpoints.HasAttemptsLeft(deliveryCount, Settings.DeliveryLimit);
 
     /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
     private long ExpiryOf(OpenRecord record, long roomSinceMs = long.MaxValue)
@@ -542,7 +555,7 @@ public sealed class DeliveryWindow
 
     /// <summary>A range says only that a former leader has given the record up.</summary>
     private DeathReason GuessReason(OpenRecord record) =>
-        !HasAttemptsLeft(record) ? DeathReason.DeliveryLimit
+        !HasAttemptsLeft(record.DeliveryCount) ? DeathReason.DeliveryLimit
         : IsExpired(record) ? DeathReason.Expired
         : DeathReason.Rejected;
 
@@ -569,7 +582,9 @@ public sealed class DeliveryWindow
 
     private void Finish(OpenRecord record, DeliveryState state)
     {
-        if (IsEarly(record))
+        if (IsEarly(record) && record.IsSelected)
+            _backlog.FinishSelected(RangeOf(record, state), OpenCount);
+        else if (IsEarly(record))
             _backlog.Finish(RangeOf(record, state));
         else
             _backlog.Record(RangeOf(record, state));

@@ -45,6 +45,8 @@ internal sealed class OffsetBacklog : Backlog
 
     public override bool Contains(long offset) => offset >= _nextOffset && DoneRangeAt(offset) is null;
 
+    public override long NextFrom(long offset) => Math.Max(_nextOffset, DoneRangeAt(offset)?.Last + 1 ?? offset);
+
     public override short DeliveryCountOf(long offset) =>
         _ahead.From(offset) is { } range && range.First <= offset ? range.DeliveryCount : default;
 

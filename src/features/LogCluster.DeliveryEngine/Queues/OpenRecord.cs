@@ -36,6 +36,9 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     /// <summary>A consumer has given it back without a failure. This is not stored: the next leader has the marks.</summary>
     internal bool WasReturned { get; set; }
 
+    /// <summary>Whether a <see cref="QueueCursor"/> has selected the record, so that its facts are known before it is admitted.</summary>
+    internal bool IsSelected { get; set; }
+
     /// <summary>A router has taken it from the <see cref="DeadRecords"/>.</summary>
     internal bool IsRouted { get; set; }
 
@@ -63,7 +66,7 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
             {
                 RecordState.Blocked or RecordState.Acquired => true,
                 RecordState.Available => next is RecordState.Acquired or RecordState.Archiving or RecordState.Done,
-                RecordState.BackingOff => next is not (RecordState.Blocked or RecordState.BackingOff),
+                RecordState.BackingOff => next != RecordState.BackingOff && (next != RecordState.Blocked || IsSelected),
                 RecordState.Archiving => next == RecordState.Done,
                 _ => false,
             }
@@ -98,6 +101,9 @@ public readonly record struct MessageFacts(long TimestampMs)
 
     /// <summary>Orders the records of one key; null without such an order. Two keys with one hash only wait for each other.</summary>
     public uint? KeyHash { get; init; }
+
+    /// <summary>Identifies its message group; 0 without one. Two groups with one hash share a consumer.</summary>
+    public uint GroupHash { get; init; }
 }
 
 /// <summary>Where a record is on its way through a <see cref="DeliveryWindow"/>.</summary>

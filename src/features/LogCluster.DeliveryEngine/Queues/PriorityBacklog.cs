@@ -9,7 +9,8 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <para>
 /// It surveys the log, and keeps the priority of each offset in two bytes, and a cursor for each priority. A cursor seeks its next entry,
 /// which takes about a millisecond for ten million. A record that its cursor has passed is open until it is done. So the cursors and the
-/// open records are the whole state, however many records were overtaken. Ranges would need one for each that overtakes.
+/// open records are the whole state, however many records were overtaken. Ranges would need one for each that overtakes. Only records
+/// that are done before their cursor reaches them, as with selectors, are stored separately.
 /// </para>
 /// <para>Invariant: a cursor with a count above zero points at an entry of its priority, and no such entry lies before it.</para>
 /// </summary>
@@ -28,6 +29,11 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 
     /// <summary>The open records that their cursors have passed, and that the window has not admitted. They come first.</summary>
     private readonly SortedDictionary<long, (int Priority, short DeliveryCount)> _passed = [];
+
+    /// <summary>The records beyond their cursors that are done.</summary>
+    private readonly OffsetBitmap _doneAhead;
+    private readonly long _inheritedEndOffset;
+
     private ushort[] _priorities = [];
     private long _baseOffset;
     private long _droppedBelow;
@@ -43,6 +49,8 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
             .. _counts.Select((_, priority) => Math.Max(range.Start, Math.Min(stored.Cursors.ElementAtOrDefault(priority), range.End))),
         ];
         EndOffset = _baseOffset = _cursors.Min();
+        _doneAhead = new(stored.DoneAhead, range.End);
+        _inheritedEndOffset = _doneAhead.FindEnd();
         foreach (var open in stored.Open.Where(open => open.Offset >= range.Start && open.Offset < range.End))
             _passed.Add(open.Offset, (open.Priority, open.DeliveryCount));
     }
@@ -58,13 +66,14 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 
     public override long FirstOffset => Math.Min(_passed.Count > 0 ? _passed.First().Key : long.MaxValue, FirstCursor);
 
-    public override long KnownEndOffset => Math.Max(EndOffset, _cursors.Max());
+    public override long KnownEndOffset => Math.Max(Math.Max(EndOffset, _inheritedEndOffset), _cursors.Max());
 
     public override bool HasInherited => _passed.Count > 0;
 
     public override bool HasChanges => _hasChanges;
 
-    public override long SizeBytes => ((long)_priorities.Length * sizeof(ushort)) + ((long)_passed.Count * PassedBytes);
+    public override long SizeBytes =>
+        ((long)_priorities.Length * sizeof(ushort)) + ((long)_passed.Count * PassedBytes) + _doneAhead.SizeBytes;
 
     /// <summary>-1 if no cursor has a record.</summary>
     private int TopPriority => _counts.AsSpan().LastIndexOfAnyExcept(0);
@@ -74,7 +83,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     public void Add(long offset, in MessageFacts facts)
     {
         SkipTo(offset + 1);
-        if (offset < _cursors[facts.Priority])
+        if (offset < _cursors[facts.Priority] || (offset < _inheritedEndOffset && _doneAhead.Contains(offset)))
             return;
         _priorities[offset - _baseOffset] = facts.Priority;
         if (_counts[facts.Priority]++ == 0)
@@ -92,6 +101,14 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     public override long CountBelow(long endOffset) => _counts.Sum() + _passed.Count + Math.Max(0, endOffset - EndOffset);
 
     public override bool Contains(long offset) => offset >= EndOffset || PriorityAt(offset) != Gap || _passed.ContainsKey(offset);
+
+    public override long NextFrom(long offset)
+    {
+        var first = Math.Clamp(offset, _baseOffset, EndOffset);
+        var distance = _priorities.AsSpan((int)(first - _baseOffset)).IndexOfAnyExcept(Gap);
+        var next = distance < 0 ? Math.Max(offset, EndOffset) : first + distance;
+        return Math.Min(next, _passed.Keys.FirstOrDefault(passed => passed >= offset, next));
+    }
 
     public override short DeliveryCountOf(long offset) => _passed.GetValueOrDefault(offset).DeliveryCount;
 
@@ -143,8 +160,8 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     }
 
     /// <summary>
-    /// The cursor must pass the record, and so all earlier ones of its priority, which a former leader had opened too. After a reset they
-    /// may be millions. Then the record stays, and comes again like those around it.
+    /// Moves the cursor past the record, and so past all earlier ones of its priority, which a former leader had opened too. Release 0.10.0
+    /// reads only that form. If the earlier records are too many, or were skipped by selectors, they stay in the backlog instead.
     /// </summary>
     public override void Finish(StateRange done)
     {
@@ -153,11 +170,21 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         if (PriorityAt(done.First) is not Gap and var priority)
         {
             var earlier = _priorities.AsSpan((int)(_cursors[priority] - _baseOffset)..(int)(done.First - _baseOffset)).Count(priority);
-            while (earlier <= DeliveryWindow.OpenRecordsLimit && PriorityAt(done.First) != Gap)
+            if (earlier > DeliveryWindow.OpenRecordsLimit || !_doneAhead.IsEmpty)
+                RemoveAhead(done.First, priority);
+            while (PriorityAt(done.First) != Gap)
                 _passed.Add(Pass(priority), (priority, 0));
         }
 
         _passed.Remove(done.First);
+    }
+
+    public override void FinishSelected(StateRange done, int openCount)
+    {
+        if (PriorityAt(done.First) is not Gap and var priority)
+            RemoveAhead(done.First, priority);
+        Finish(done);
+        PassStragglers(countMax: (DeliveryWindow.OpenRecordsLimit / 4) - openCount - _passed.Count);
     }
 
     public override void Record(StateRange change) => _hasChanges = true;
@@ -177,6 +204,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     public override void Describe(DeclaredNotes notes, LinkedList<OpenRecord> admitted)
     {
         notes.Cursors = [.. _cursors.Select((_, priority) => CursorOf(priority))];
+        notes.DoneAhead = _doneAhead.StoreFrom(notes.Cursors.Min());
         notes.Open =
         [
             .. admitted.Select(record =>
@@ -215,6 +243,37 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         rest[0] = Gap;
         _cursors[priority] += --_counts[priority] > 0 ? rest.IndexOf((ushort)priority) : 1;
         return offset;
+    }
+
+    private void RemoveAhead(long offset, int priority)
+    {
+        if (offset == _cursors[priority])
+        {
+            _ = Pass(priority);
+            return;
+        }
+
+        _priorities[offset - _baseOffset] = Gap;
+        _counts[priority]--;
+        _doneAhead.Add(offset);
+    }
+
+    /// <summary>
+    /// Moves the oldest records towards the window if they are few. A stale reply would otherwise cost two bytes for each later offset.
+    /// </summary>
+    private void PassStragglers(int countMax)
+    {
+        const int StretchLength = 1 << 16;
+        const int StragglersMax = StretchLength / 64;
+        if (EndOffset - _baseOffset < 2 * StretchLength || (FirstCursor is var first && EndOffset - first < 2 * StretchLength))
+            return;
+        if (StretchLength - _priorities.AsSpan((int)(first - _baseOffset), StretchLength).Count(Gap) > Math.Min(countMax, StragglersMax))
+            return;
+        for (var priority = 0; priority < _counts.Length; priority++)
+        {
+            while (_counts[priority] > 0 && _cursors[priority] < first + StretchLength)
+                _passed.Add(Pass(priority), (priority, 0));
+        }
     }
 
     private void Resize(long endOffset)

@@ -127,30 +127,51 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     /// <summary>Shows a survey the next records, under the lock of its window. Returns the errors of a consumer's read.</summary>
     public ErrorCode Survey(IBacklogSurvey survey, ScanSettings settings)
     {
+        var position = survey.EndOffset;
+        var error = Visit(ref position, settings, (in record, _) =>
+        {
+            survey.Add(record.Offset, FactsOf(record, settings));
+            return true;
+        });
+        survey.SkipTo(position);
+        return error;
+    }
+
+    /// <summary>Reads some records from a position on, and advances it past those that were visited.</summary>
+    /// <returns>The errors of a consumer's read. Throws <see cref="IOException"/>.</returns>
+    public ErrorCode Visit(ref long position, ScanSettings settings, RecordVisitor visit)
+    {
         var endOffset = EndFor(settings);
-        var read = Locate(survey.EndOffset, settings);
+        var read = Locate(position, settings);
         using var slice = read.Slice;
         if (slice is null)
         {
-            if (read.Error == ErrorCode.None)
-                survey.SkipTo(Math.Max(survey.EndOffset, endOffset));
+            position = read.Error == ErrorCode.None ? Math.Max(position, endOffset) : position;
             return ErrorOf(read);
         }
+
         using var bytes = new PooledBuffer(slice.Length);
         slice.CopyTo(0, bytes.Span);
         foreach (var batch in new RecordBatchEnumerator(bytes.Span))
         {
             if (!batch.IsCrcValid())
-                return ReportDamage(survey.EndOffset);
-            var isVisible = !batch.Header.IsControl && !read.IsAborted(batch.Header);
+                return ReportDamage(position);
+            var header = batch.Header;
+            var isVisible = !header.IsControl && !read.IsAborted(header);
+            var source = new SourceBatch(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
             using var records = new RecordReader(batch);
             while (isVisible && records.MoveNext())
             {
-                if (records.Current.Offset >= survey.EndOffset && records.Current.Offset < batch.Header.NextOffset)
-                    survey.Add(records.Current.Offset, FactsOf(records.Current, settings));
+                if (records.Current.Offset < position || records.Current.Offset >= header.NextOffset)
+                    continue;
+                position = records.Current.Offset + 1;
+                if (!visit(records.Current, source))
+                    return ErrorCode.None;
             }
-            survey.SkipTo(batch.Header.NextOffset);
+
+            position = header.NextOffset;
         }
+
         return ErrorCode.None;
     }
 
@@ -217,7 +238,8 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             window.Admit(new(window.NextOffset, source, MessageFacts.Unknown));
     }
 
-    private MessageFacts FactsOf(in RecordView record, ScanSettings settings)
+    /// <summary>Returns what a window with these settings must know of a record.</summary>
+    public MessageFacts FactsOf(in RecordView record, ScanSettings settings)
     {
         var facts = settings.Format?.FactsOf(record) ?? new(record.TimestampMs);
         return facts with
@@ -389,3 +411,6 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return copies;
     }
 }
+
+/// <summary>Receives a record of a scan. Returns false to end the scan after it.</summary>
+public delegate bool RecordVisitor(in RecordView record, SourceBatch batch);

@@ -533,8 +533,8 @@ public sealed class SharePartition : IOffsetWaiter
             return result;
         }
 
-        static (int, int, int, long) ShapeOf(DeliveryWindow window) =>
-            (window.AvailableCount, window.OpenCount, window.Dead.WaitingCount, window.Dead.TotalCount);
+        static (int, int, int, long, long?) ShapeOf(DeliveryWindow window) =>
+            (window.AvailableCount, window.OpenCount, window.Dead.WaitingCount, window.Dead.TotalCount, window.Cursors.FirstRequeued);
     }
 
     private void Change(Action<DeliveryWindow> change)

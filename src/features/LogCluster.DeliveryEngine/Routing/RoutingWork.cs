@@ -10,7 +10,7 @@ public sealed class RoutingWork(long stepsMax)
     private const int ReadCostDivisor = 8;
 
     /// <summary>These cost about as much as the rest of a publish.</summary>
-    private const int FreeSteps = 1_000;
+    public const int FreeSteps = 1_000;
 
     private long _steps;
 

@@ -1,0 +1,100 @@
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Queues;
+
+/// <summary>
+/// The cursors of a <see cref="DeliveryWindow"/>, which find records anywhere in the backlog without admitting those that they skip
+/// (decision 0038). The driver scans the log and evaluates the filters. Not thread-safe.
+/// <para>
+/// Invariant: a ready record that matches a cursor and lies below its position is among its matches, or is listed as requeued.
+/// </para>
+/// </summary>
+public sealed class QueueCursors
+{
+    private const int MatchBytes = 200;
+
+    /// <summary>The stored size of the acknowledgements beyond the window at which cursors select only admitted records.</summary>
+    private const int StoredBytesMax = 640 << 10;
+
+    private readonly DeliveryWindow _window;
+    private readonly Backlog _backlog;
+    private SortedSet<long>? _requeued;
+
+    internal QueueCursors(DeliveryWindow window, Backlog backlog) => (_window, _backlog) = (window, backlog);
+
+    public int Count { get; private set; }
+
+    /// <summary>The offset after the last record that a holder may get.</summary>
+    public long EndOffset => _window.LogEndOffset;
+
+    /// <summary>The offset at which scans must stop, because the backlog has not surveyed the later records yet.</summary>
+    public long ScanEndOffset => Math.Min(EndOffset, (_backlog as IBacklogSurvey)?.EndOffset ?? EndOffset);
+
+    /// <summary>An upper bound on the priorities of the ready records.</summary>
+    public int TopPriority => Math.Max(_backlog.NextPriority, _window.NextAvailable()?.Facts.Priority ?? 0);
+
+    /// <summary>The first requeued record that the driver must show to the cursors again, before any of them selects; or null.</summary>
+    public long? FirstRequeued => _requeued is { Count: > 0 } ? _requeued.Min : null;
+
+    /// <summary>Whether so many records were selected from between waiting ones that the stored state can record no more.</summary>
+    public bool IsSaturated { get; private set; }
+
+    internal long SizeBytes => MatchCount * MatchBytes;
+
+    internal long MatchCount { get; set; }
+
+    /// <summary>The number of matches that each cursor may read ahead.</summary>
+    internal int ReadAheadCount => Math.Clamp(DeliveryWindow.OpenRecordsMax / Count, 4, 1_000);
+
+    /// <param name="selects">False for a browser, which changes no record.</param>
+    public QueueCursor Open(bool selects)
+    {
+        Count++;
+        return new(_window, selects);
+    }
+
+    public void Close(QueueCursor cursor)
+    {
+        cursor.Rewind(0);
+        _requeued = --Count > 0 ? _requeued : null;
+    }
+
+    /// <summary>Returns the first offset from this one on whose record may be unfinished, so that a scan skips the others.</summary>
+    public long NextPendingFrom(long offset) =>
+        _window.IsPending(offset) || _window.IsPending(++offset)
+            ? offset
+            : _window.Admitted.Select(record => record.Offset).Where(open => open >= offset).Append(_backlog.NextFrom(offset)).Min();
+
+    /// <summary>Removes the requeued records up to this offset from the list, and returns whether the offset was one of them.</summary>
+    public bool TakeRequeued(long offset)
+    {
+        while (FirstRequeued < offset)
+            _requeued!.Remove(_requeued.Min);
+        return _requeued?.Remove(offset) == true;
+    }
+
+    internal int DeliveryCountOf(long offset) => _window.Find(offset)?.DeliveryCount ?? _backlog.DeliveryCountOf(offset);
+
+    internal void OnRequeued(long offset)
+    {
+        if (Count > 0)
+            (_requeued ??= []).Add(offset);
+    }
+
+    internal void Restore(DeclaredNotes stored, long? logEndOffset)
+    {
+        foreach (var retried in stored.RetriedAhead.Where(retried => retried.Offset < logEndOffset))
+            _window.Open(retried.Offset)?.DeliveryCount = retried.DeliveryCount;
+    }
+
+    /// <summary>Adds the delivery counts of early records to a state write, unless the backlog stores them as ranges.</summary>
+    internal void Describe(DeclaredNotes notes, IEnumerable<OpenRecord> early)
+    {
+        const int CountMax = 5_000;
+        if (_backlog is not PriorityBacklog)
+            return;
+        IsSaturated = notes.DoneAhead.Sum(chunk => chunk.Bits.Length) > StoredBytesMax;
+        foreach (var record in early.Where(record => record.DeliveryCount > _backlog.DeliveryCountOf(record.Offset)).Take(CountMax))
+            notes.RetriedAhead.Add(new() { Offset = record.Offset, DeliveryCount = record.DeliveryCount });
+    }
+}
