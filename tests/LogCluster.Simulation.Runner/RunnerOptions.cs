@@ -16,7 +16,8 @@ internal sealed record RunnerOptions(
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
-        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-limits, transactions, durability, "
+        + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, "
+        + "amqp-limits, transactions, durability, "
         + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup or quorum";
 
     private const int DefaultSeedCount = 2_000;
@@ -34,6 +35,7 @@ internal sealed record RunnerOptions(
         ("queues", 20),
         ("exchanges", 20),
         ("amqp", 20),
+        ("amqp-selectors", 40),
         ("amqp-limits", 20),
         ("cluster", 20),
         ("network", 20),

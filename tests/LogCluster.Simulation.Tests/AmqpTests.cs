@@ -19,6 +19,13 @@ public sealed class AmqpTests(ITestOutputHelper output)
     public void A_planted_mistake_in_the_end_of_a_message_is_caught(string name) =>
         MistakeHunt.Catch($"amqp-limits/{name}", seed => LimitScenario.Run(seed, name), output, seed => LimitScenario.Run(seed));
 
+    public static TheoryData<string> BugsOfCursors => [.. SelectorScenario.Mistakes];
+
+    [Theory]
+    [MemberData(nameof(BugsOfCursors))]
+    public void An_injected_bug_in_selectors_or_groups_is_caught(string name) =>
+        MistakeHunt.Catch($"amqp-selectors/{name}", seed => SelectorScenario.Run(seed, name), output, seed => SelectorScenario.Run(seed));
+
     [Fact]
     public void A_leader_that_is_cut_off_does_not_route_with_its_old_topology() => Assert.Null(AmqpScenario.Run(212).Violation);
 

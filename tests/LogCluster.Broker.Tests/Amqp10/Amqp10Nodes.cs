@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 
 namespace LogCluster.Broker.Tests.Amqp10;
@@ -17,11 +18,36 @@ internal static class Amqp10Nodes
         Assert.Empty(broker.Failures);
     }
 
-    public static async Task<Amqp10Client> OpenAmqp10Async(this TestBroker broker, AmqpLogin? login = null) =>
-        await new Amqp10Client(await broker.OpenChannelAsync(AmqpClient.Port), broker.ClientTime).OpenAsync(login ?? new());
+    public static async Task<Amqp10Client> OpenAmqp10Async(this TestBroker broker, AmqpLogin? login = null, string? clientId = null) =>
+        await new Amqp10Client(await broker.OpenChannelAsync(AmqpClient.Port), broker.ClientTime).OpenAsync(login ?? new(), clientId);
 
-    public static async Task<Amqp10Client> OpenAmqp10Async(this TestCluster cluster, int id) =>
-        await new Amqp10Client(await cluster.OpenChannelAsync(id, AmqpClient.Port), cluster.ClientTime).OpenAsync(new());
+    public static async Task<Amqp10Client> OpenAmqp10Async(this TestCluster cluster, int id, string? clientId = null) =>
+        await new Amqp10Client(await cluster.OpenChannelAsync(id, AmqpClient.Port), cluster.ClientTime).OpenAsync(new(), clientId);
+
+    /// <summary>Drains a link, accepts its messages, and returns their bodies.</summary>
+    public static async Task<List<string>> TakeAsync(this Amqp10Link link, int credit = 100_000)
+    {
+        await link.FlowAsync(credit, drains: true);
+        List<string> bodies = [.. link.Deliveries.Select(delivery => delivery.Body)];
+        while (link.Deliveries.TryDequeue(out var delivery))
+            link.Settle(delivery, Descriptor.Accepted);
+        return bodies;
+    }
+
+    /// <summary>Sends the numbers from 0, each as its body and as the property n.</summary>
+    public static async Task SendNumbersAsync(this Amqp10Link link, int count, params TypedValue[] sections)
+    {
+        for (var n = 0; n < count - 1; n++)
+        {
+            await link.UntilAsync(() => link.Credit > 0);
+            link.Transfer(MessageOf(n));
+        }
+
+        Assert.Equal(Descriptor.Accepted, (await link.SendAsync(MessageOf(count - 1))).Descriptor);
+
+        byte[] MessageOf(int n) =>
+            Amqp10Client.Message($"{n}", [.. sections, Amqp10Client.Described(Descriptor.ApplicationProperties, new Table { ["n"] = n })]);
+    }
 
     /// <summary>Expects an error from the node, and returns its performative and condition.</summary>
     public static async Task<string> ErrorAsync(this Task call)

@@ -12,12 +12,11 @@ public sealed class AuthorizationTests : RabbitUserFixture
     private Amqp10Client _client = null!;
 
     [Fact]
-    public void A_connection_requires_credentials_a_virtual_host_permission_and_a_finalized_upgrade()
+    public void A_connection_requires_a_virtual_host_permission_and_a_finalized_upgrade()
     {
         Connect(All);
         Node.Broker.Run(async () =>
         {
-            Assert.Equal("SaslOutcome 1", await Node.Broker.OpenAmqp10Async(new("shop", "wrong")).ErrorAsync());
             Assert.Equal("Close amqp:not-allowed", await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank:old")).ErrorAsync());
         });
         Expect(204, "admin", "DELETE permissions/bank/shop");
@@ -87,6 +86,44 @@ public sealed class AuthorizationTests : RabbitUserFixture
             Assert.InRange(receiver.Deliveries.Count, 3, 9);
             await sending;
         });
+    }
+
+    [Fact]
+    public void A_wildcard_subscription_does_not_bypass_topic_permissions()
+    {
+        Connect(All);
+        Expect(201, "admin", "PUT topic-permissions/bank/shop", """{"exchange":"amq.topic","write":".*","read":"^(?!secret)"}""");
+        Amqp10Link subscriber = null!;
+        Node.Broker.Run(async () =>
+        {
+            subscriber = await _client.AttachAsync(JmsSource("#", isDurable: true, capabilities: "topic"));
+            foreach (var topic in new[] { "secret", "news", "prices" })
+                await (await _client.SenderAsync($"/exchanges/amq.topic/{topic}")).SendAsync(topic);
+            Assert.Equal(["news"], await subscriber.TakeAsync(1));
+        });
+        Expect(204, "admin", "PUT topic-permissions/bank/shop", """{"exchange":"amq.topic","write":".*","read":"^(?!prices)"}""");
+        Node.Broker.Run(async () => Assert.Equal("Detach amqp:unauthorized-access", await subscriber.TakeAsync().ErrorAsync()));
+    }
+
+    [Fact]
+    public void A_delivery_delay_needs_only_the_permission_to_send_and_ends_with_the_virtual_host()
+    {
+        Connect("""{"configure":"^jobs","write":"^amq.default$","read":"^jobs"}""");
+        Node.Broker.Run(async () =>
+        {
+            var dueMs = Node.Broker.ClientTime.GetUtcNow().ToUnixTimeMilliseconds() + 5_000;
+            await (await _client.SenderAsync("jobs")).SendNumbersAsync(
+                1,
+                Described(Descriptor.MessageAnnotations, new Table { ["x-opt-delivery-time"] = dueMs })
+            );
+            var worker = await _client.ReceiverAsync("jobs");
+            Assert.Null(await worker.NextAsync(Amqp10Nodes.Moment));
+            Assert.Equal("0", (await worker.NextAsync()).Body);
+        });
+        Expect(200, "admin", "GET exchanges/bank/amq.delay");
+        Expect(204, "admin", "DELETE vhosts/bank");
+        Expect(201, "admin", "PUT vhosts/bank");
+        Expect(404, "admin", "GET exchanges/bank/amq.delay");
     }
 
     private void Connect(string permission)

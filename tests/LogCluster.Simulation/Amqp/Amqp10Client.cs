@@ -39,19 +39,54 @@ internal sealed class Amqp10Client(IFrameChannel socket, TimeProvider time) : ID
     public static TypedValue Described(Descriptor descriptor, object? value) =>
         TypedValue.Read(ValueWriter.Encode(writer => Write(writer.Describe(descriptor), value)));
 
+    /// <summary>Encodes a source as Qpid JMS does. A subscription has the capability topic.</summary>
+    public static TypedValue JmsSource(
+        string address,
+        string? selector = null,
+        bool copies = false,
+        bool isDurable = false,
+        bool noLocal = false,
+        params string[] capabilities
+    )
+    {
+        var filters = new Table
+        {
+            ["s"] = selector is null ? null : Described(Descriptor.Selector, selector),
+            ["l"] = noLocal ? Composite(Descriptor.NoLocal) : null,
+        };
+        return Composite(
+            Descriptor.Source,
+            address,
+            isDurable ? 2 : 0,
+            null,
+            null,
+            null,
+            null,
+            copies ? "copy" : null,
+            filters,
+            null,
+            null,
+            capabilities
+        );
+    }
+
     /// <summary>Encodes a message with a string body after these sections.</summary>
     public static byte[] Message(string body, params TypedValue[] sections) =>
         [.. sections.SelectMany(section => section.Encoded.ToArray()), .. Described(Descriptor.AmqpValue, body).Encoded.Span];
 
     /// <summary>Pipelines the whole handshake, and waits for the session.</summary>
-    public async Task<Amqp10Client> OpenAsync(AmqpLogin login)
+    public async Task<Amqp10Client> OpenAsync(AmqpLogin login, string? clientId = null)
     {
         socket.UseFraming(new Amqp10Framing());
         _ = ReceiveAsync();
         SendRaw(Amqp10Framing.SaslHeader);
         Send(Descriptor.SaslInit, "PLAIN", Encoding.UTF8.GetBytes($"\0{login.User}\0{login.Password}"));
         SendRaw(Amqp10Framing.AmqpHeader);
-        Send(Descriptor.Open, "simulated", $"vhost:{login.VirtualHost}", FrameBytesMax, null, login.HeartbeatSeconds * 1_000);
+        object?[] claim = clientId is null ? [] : [null, null, null, Open.SoleConnection];
+        Send(
+            Descriptor.Open,
+            [clientId ?? "simulated", $"vhost:{login.VirtualHost}", FrameBytesMax, null, login.HeartbeatSeconds * 1_000, .. claim]
+        );
         Send(Descriptor.Begin, null, 0, WindowEnd, int.MaxValue);
         await UntilAsync(() => _seen.Contains(Descriptor.Begin));
         return this;
@@ -67,7 +102,7 @@ internal sealed class Amqp10Client(IFrameChannel socket, TimeProvider time) : ID
         return link;
     }
 
-    /// <summary>Attaches a receiver to a source, or a sender to any other terminus.</summary>
+    /// <summary>Attaches a receiver to a source or to none, or a sender to any other terminus.</summary>
     public async Task<Amqp10Link> AttachAsync(
         TypedValue terminus,
         bool isPreSettled = false,
@@ -76,7 +111,7 @@ internal sealed class Amqp10Client(IFrameChannel socket, TimeProvider time) : ID
     )
     {
         var link = new Amqp10Link(this, _links.Count, name ?? $"link{_links.Count}");
-        var isReceiver = terminus.Descriptor == Descriptor.Source;
+        var isReceiver = terminus.IsNull || terminus.Descriptor == Descriptor.Source;
         var (source, target) = isReceiver ? (terminus, default) : (default(TypedValue), terminus);
         _links.Add(link);
         Send(

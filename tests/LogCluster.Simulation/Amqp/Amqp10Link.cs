@@ -100,9 +100,9 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
     public void Settle(Amqp10Delivery delivery, Descriptor outcome, params object?[] fields) =>
         client.Send(Descriptor.Disposition, true, delivery.Id, null, true, Amqp10Client.Composite(outcome, fields));
 
-    public Task DetachAsync()
+    public Task DetachAsync(bool closes = true)
     {
-        client.Send(Descriptor.Detach, handle, true);
+        client.Send(Descriptor.Detach, handle, closes);
         return UntilAsync(() => _end is { Condition: null });
     }
 

@@ -9,6 +9,9 @@ internal sealed class Amqp10Worker(ClusterWorkload workload, AmqpLedger ledger, 
     private static readonly Descriptor[] Final = [Descriptor.Accepted, Descriptor.Accepted, Descriptor.Accepted, Descriptor.Rejected];
     private static readonly Descriptor[] Any = [.. Final, .. Final, Descriptor.Released, Descriptor.Modified];
 
+    /// <summary>A selector, and an equivalent test of a body; null for all messages.</summary>
+    public (string Text, Func<string, bool> Matches)? Selector { get; init; }
+
     protected override async Task RunAsync()
     {
         while (!ledger.IsClosed)
@@ -18,13 +21,19 @@ internal sealed class Amqp10Worker(ClusterWorkload workload, AmqpLedger ledger, 
     private async Task WorkAsync(Amqp10Client client)
     {
         var (openedAt, polls, settled) = (World.Now, Random.Next(3) == 0, new List<string>());
-        var link = await client.ReceiverAsync($"/queues/{ledger.Queue}", credit: 0);
+        var link = await (
+            Selector is var (text, _)
+                ? client.AttachAsync(Amqp10Client.JmsSource($"/queues/{ledger.Queue}", text))
+                : client.ReceiverAsync($"/queues/{ledger.Queue}", credit: 0)
+        );
         while (!ledger.IsClosed && Random.Next(60) > 0)
         {
             if (link is { Credit: 0, Deliveries.Count: 0 })
                 await link.FlowAsync(Random.Next(1, 8), drains: polls);
             if (await link.NextAsync(TimeSpan.FromMilliseconds(polls ? 300 : 1_000)) is not { } delivery)
                 continue;
+            if (Selector?.Matches(delivery.Body) == false)
+                throw World.Fail($"{Name} got {delivery.Body}, which its selector excludes");
             ledger.OnDelivered(delivery.Body, delivery.IsRedelivered, openedAt);
             await Delay(Shared.IsEnding ? 0 : Random.Next(100));
             var outcome = client.End is { } end ? throw end : Random.GetItems(ledger.IsOrdered ? Final : Any, 1)[0];

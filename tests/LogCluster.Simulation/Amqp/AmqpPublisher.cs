@@ -8,6 +8,12 @@ internal sealed class AmqpPublisher(ClusterWorkload workload, List<AmqpLedger> q
 {
     public bool UsesAmqp10 { get; init; }
 
+    /// <summary>Another AMQP 1.0 target, or null.</summary>
+    public string? Address { get; init; }
+
+    /// <summary>Returns the AMQP 1.0 sections that precede a body.</summary>
+    public Func<string, TypedValue[]> SectionsOf { get; init; } = _ => [];
+
     protected override async Task RunAsync()
     {
         for (var number = 0; !Shared.IsEnding; number++)
@@ -23,8 +29,8 @@ internal sealed class AmqpPublisher(ClusterWorkload workload, List<AmqpLedger> q
 
     private async Task PublishAsync(Amqp10Client client, string stream)
     {
-        var link = await client.SenderAsync($"/exchanges/amq.fanout/{stream}");
-        await PublishAsync(async body => await link.SendAsync(body) == Descriptor.Accepted, stream);
+        var link = await client.SenderAsync(Address ?? $"/exchanges/amq.fanout/{stream}");
+        await PublishAsync(async body => await link.SendAsync(body, SectionsOf(body)) == Descriptor.Accepted, stream);
     }
 
     private async Task PublishAsync(Func<string, Task<bool>> publish, string stream)

@@ -30,6 +30,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("queues", QueueScenario.Run, [.. InjectedQueueBugs.Names]),
         new("exchanges", ExchangeScenario.Run, [.. InjectedExchangeBugs.Names]),
         new("amqp", AmqpScenario.Run, [.. AmqpScenario.Mistakes]),
+        new("amqp-selectors", SelectorScenario.Run, [.. SelectorScenario.Mistakes]),
         new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Mistakes]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),

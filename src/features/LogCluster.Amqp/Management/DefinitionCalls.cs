@@ -28,7 +28,8 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         if (host is null)
             call.RequireOnCluster("policies", AclOperation.DescribeConfigs);
         var policies = new PolicyCalls(call).Visible(host);
-        var entries = call.All<Destination>(host).FindAll(entry => entry is not AmqpQueue { Record.Connection.IsZero: false });
+        var entries = call.All<Destination>(host)
+            .FindAll(entry => entry is not AmqpQueue { Record.Connection.IsZero: false } && !Subscription.OwnsName(entry.Name));
         if (!entries.TrueForAll(call.Sees))
             throw new AmqpException(ReplyCode.AccessRefused, "an export requires permission to describe all its queues and exchanges");
         (string Name, IEnumerable<JsonObject> Rows)[] sections =

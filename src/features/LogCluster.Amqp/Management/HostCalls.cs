@@ -195,7 +195,7 @@ internal sealed class HostCalls(ApiCall call)
         {
             foreach (
                 var entry in EntriesOf(host)
-                    .Where(entry => entry is AmqpQueue queue ? queue.Record.Connection.IsZero : !Declarations.IsReserved(entry.Name))
+                    .Where(entry => entry is AmqpQueue queue ? queue.Record.Connection.IsZero : ExchangeOperations.IsDeletable(entry.Name))
             )
                 await client.DeleteAsync(entry);
         });

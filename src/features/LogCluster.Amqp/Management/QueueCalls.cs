@@ -88,6 +88,18 @@ internal sealed class QueueCalls(ApiCall call)
                 .GroupBy(field => field.Name, (_, same) => same.MinBy(field => (ulong)(field.Integer ?? 0)), StringComparer.Ordinal)
         );
 
+    private static JsonObject RowOf(Subscription subscription) =>
+        new()
+        {
+            ["topic"] = subscription.Topic,
+            ["name"] = subscription.Name,
+            ["client_id"] = subscription.ClientId,
+            ["selector"] = subscription.Selector,
+            ["no_local"] = subscription.NoLocal,
+            ["durable"] = subscription.IsDurable,
+            ["shared"] = subscription.IsShared,
+        };
+
     private static JsonObject StorageOf(AmqpQueue queue) =>
         new()
         {
@@ -112,8 +124,14 @@ internal sealed class QueueCalls(ApiCall call)
         row["group"] = queue.IsInMemory ? null : queue.Record.Resource;
         if (queue.Options.DeadLetterExchange is [_, ..] exchange && call.Topology.FindExchange(queue.VirtualHost, exchange) is null)
             row["missing_dead_letter_exchange"] = exchange;
+        if (queue.Subscription is { } subscription)
+            row["subscription"] = RowOf(subscription);
         if (!isRunning)
             return row;
+        if (leaders.Exists(leader => leader.HasOnlyUnmatched))
+            row["unmatched"] = true;
+        if (leaders.Exists(leader => leader.IsFull))
+            row["full"] = true;
         var totals = new QueueTotals(leaders);
         row["node"] = ClientLogin.NameOf(queue.LeaderOf(0, call.Node));
         row["consumers"] = totals.Consumers;

@@ -43,7 +43,8 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         var properties = login.ServerProperties.Append(Field.Of("node", login.NodeName));
         open.Fields.Text(login.NodeName).Null().Number(Amqp10Framing.FrameBytesMax);
         open.Fields.Number(FormatCode.Unsigned16, ConnectionParameters.ChannelsMaxOffered).Number(IdleTimeoutMs).Null(count: 2);
-        open.Fields.Texts(FormatCode.Symbol32, "LINK_PAIR_V1_0", "ANONYMOUS-RELAY").Null();
+        open.Fields.Texts(FormatCode.Symbol32, "LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", "SHARED-SUBS", Open.SoleConnection)
+            .Null();
         open.Fields.Annotations(hasFailed ? properties.Append(Field.Of("amqp:connection-establishment-failed", true)) : properties);
         open.End();
     }
@@ -122,6 +123,8 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         var parameters = new ConnectionParameters("AMQP 1-0", (int)Math.Min(open.FrameBytesMax, Amqp10Framing.FrameBytesMax))
         {
             ClientProperties = _clientProperties,
+            ClientId = open.ContainerId,
+            IsClientIdUnique = open.DesiredCapabilities.Contains(Open.SoleConnection),
             HeartbeatMs = open.IdleTimeoutMs is > 0 and < 2 * IdleTimeoutMs ? (int)open.IdleTimeoutMs : 2 * IdleTimeoutMs,
             IdleTimeoutMs = 4 * IdleTimeoutMs,
         };

@@ -4,6 +4,7 @@ using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Protocols;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp10.Sessions;
 
@@ -13,6 +14,9 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
     private const string DirectReplyCapability = "rabbitmq:volatile-queue";
 
     private readonly LinkConsumer _consumer;
+
+    /// <summary>The subscription, once the link consumes from it.</summary>
+    private Subscription? _subscription;
 
     public ConsumeLink(Session session, Attach attach)
         : base(session, attach) => _consumer = new(session.Connection, this);
@@ -67,19 +71,32 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
     protected override async Task OpenAsync()
     {
         var source = Request.Source;
-        if (UnsupportedFeatureOf(source) is { } feature)
-            throw Errors.Unsupported(feature);
+        var (selector, noLocal) = JmsSources.FiltersOf(source);
+        var options = new ConsumerOptions(Request.Name, Request.IsPreSettled, Request.Properties["rabbitmq:priority"].Number);
+        var named = JmsSources.SubscriptionOf(Request, Connection.Parameters.ClientId);
+        if (source.Value.IsNull)
+        {
+            var stored = await _consumer.FindAsync(named);
+            (Address, Node) = (stored.Topic, JmsSources.SourceOf(stored));
+            await SubscribeAsync(stored, options);
+            return;
+        }
+
         if (source.IsDynamic && source.Has(DirectReplyCapability))
         {
-            Address = Request.IsPreSettled
-                ? Addresses.OfQueue(_consumer.OpenReplies())
-                : throw Errors.InvalidField("direct reply-to requires the sender settle mode 'settled'");
+            Address =
+                Request.IsPreSettled && selector.Length == 0
+                    ? Addresses.OfQueue(_consumer.OpenReplies())
+                    : throw Errors.InvalidField("direct reply-to requires the sender settle mode 'settled', and no selector");
             return;
         }
 
         if (await ResolveAsync() is not { Kind: not AddressKind.Exchange } address)
             throw Errors.InvalidField("the source address must be /queues/QUEUE, or the name of a queue or topic");
-        await _consumer.OpenAsync(address, Request.Name, Request.IsPreSettled, Request.Properties["rabbitmq:priority"].Number);
+        if (address.Kind == AddressKind.Topic)
+            await SubscribeAsync(named with { Topic = address.Name, Selector = selector, NoLocal = noLocal }, options);
+        else
+            await _consumer.OpenAsync(address, options, selector, Request.Browses);
     }
 
     protected override Task DrainAsync() => _consumer.DrainAsync();
@@ -89,16 +106,21 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
         await base.CloseAsync();
         Session.Unsettled.Forget(this);
         await _consumer.CloseAsync(IsOrderly);
+        try
+        {
+            // A detach only suspends a durable subscription, unless it closes the link (section 2.6.6).
+            if (_subscription is { IsDurable: true } && IsOrderly && IsClosedByClient)
+                await _consumer.UnsubscribeAsync(_subscription);
+        }
+        catch (AmqpException e)
+        {
+            Fail(e);
+        }
     }
 
-    /// <summary>Finds what a source asks for in vain. Clients do not notice if a broker ignores a filter.</summary>
-    private static string? UnsupportedFeatureOf(Terminus source) =>
-        source switch
-        {
-            _ when source.Filters.Entries.FirstOrDefault(filter => !filter.Value.IsNull) is ({ IsNull: false } name, _) =>
-                $"the filter '{name.Text}'",
-            { IsTopic: true } when source.IsDurable || source.Has("shared") => "durable or shared subscriptions; bind a queue to amq.topic",
-            { IsTopic: false, Copies: true } => "browsing a queue with the distribution mode 'copy'",
-            _ => null,
-        };
+    private async Task SubscribeAsync(Subscription subscription, ConsumerOptions options)
+    {
+        await _consumer.SubscribeAsync(subscription, options);
+        _subscription = subscription;
+    }
 }

@@ -60,6 +60,12 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
     /// <summary>The address of the broker's terminus; null for an anonymous link.</summary>
     protected string? Address { get; set; } = attach.Node.Address;
 
+    /// <summary>The broker's terminus, with which it responds to the attach.</summary>
+    protected Terminus Node { get; set; } = attach.Node;
+
+    /// <summary>Whether the client has closed the link, rather than only detached it.</summary>
+    protected bool IsClosedByClient => _clientDetach is { Closes: true };
+
     /// <summary>The error with which the broker detaches the link.</summary>
     protected AmqpException? Failure { get; private set; }
 
@@ -163,7 +169,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
         var response = session.Frame(Descriptor.Attach);
         var fields = response.Fields.Text(attach.Name).Number(Handle).Flag(!attach.IsReceiver);
         fields
-            .Number(FormatCode.Unsigned8, attach.SenderSettleMode)
+            .Number(FormatCode.Unsigned8, attach.IsPreSettled ? 1 : attach.SenderSettleMode)
             .Number(FormatCode.Unsigned8, attach.IsReceiver ? attach.ReceiverSettleMode : 0);
         WriteTerminus(fields, attach.Source, isOwn: attach.IsReceiver);
         WriteTerminus(fields, attach.Target, isOwn: !attach.IsReceiver);
@@ -180,7 +186,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
         if (attach.Resumes || terminus.Descriptor == Descriptor.Coordinator)
             throw Errors.Unsupported(attach.Resumes ? "link resumption" : "transactions over AMQP 1.0");
         if (terminus.IsNull && attach.IsReceiver)
-            throw new AmqpException(ReplyCode.NotFound, "the link has no source, and no subscription has its name");
+            return;
         if (!terminus.IsList || terminus.Descriptor != (attach.IsReceiver ? Descriptor.Source : Descriptor.Target))
             throw Errors.InvalidField("a sender requires a target, and a receiver requires a source");
         if (Address is "$cbs" or "$management")
@@ -190,7 +196,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
     private void WriteTerminus(ValueWriter fields, Terminus terminus, bool isOwn)
     {
         if (isOwn && IsAttached)
-            terminus.WriteTo(fields, Address);
+            Node.WriteTo(fields, Address);
         else
             fields.Value(isOwn ? default : terminus.Value);
     }

@@ -56,10 +56,8 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
 
     protected override async ValueTask ProcessAsync(Transfer transfer, MessageSections sections, ReadOnlyMemory<byte> body)
     {
-        if (sections.Annotations["x-opt-delivery-time"].Number > Connection.WallClockMs)
-            throw Errors.Unsupported("x-opt-delivery-time; publish with x-delay to an exchange of the type x-delayed-message");
         var address = _target ?? AddressOf(sections);
-        await _publisher.ReserveAsync(address, sections.Bytes.Length + body.Length);
+        await _publisher.ReserveAsync(address, new(sections.Bytes), body.Length);
         var isRouted = _publisher.Publish(address, new(sections.Bytes), body);
         _unconfirmed.Enqueue((transfer, isRouted));
         if (!isRouted && _target is { Kind: not AddressKind.Exchange })

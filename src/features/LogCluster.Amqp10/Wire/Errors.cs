@@ -19,7 +19,10 @@ internal static class Errors
     public static AmqpException IllegalState(string description) => Of("amqp:illegal-state", description);
 
     public static AmqpException Deleted(string? address) =>
-        new(ReplyCode.NotFound, $"'{address}' was deleted, or is in exclusive use") { Condition = "amqp:resource-deleted" };
+        new(ReplyCode.NotFound, $"'{address}' was deleted or is in exclusive use, or the selector is too costly")
+        {
+            Condition = "amqp:resource-deleted",
+        };
 
     public static AmqpException Unsupported(string feature) => new(ReplyCode.NotImplemented, $"this broker does not support {feature}");
 
@@ -27,14 +30,18 @@ internal static class Errors
     public static bool IsOfNode(this AmqpException error) => error.Code is ReplyCode.InternalError or ReplyCode.ConnectionForced;
 
     /// <summary>Writes an error, or null.</summary>
-    public static ValueWriter Error(this ValueWriter writer, AmqpException? error) =>
-        error is null
-            ? writer.Null()
-            : writer
-                .List(Descriptor.Error)
-                .Symbol(error.Condition ?? ConditionOf(error.Code))
-                .Text(Excerpt.OfBytes(error.Message, DescriptionBytesMax))
-                .End();
+    public static ValueWriter Error(this ValueWriter writer, AmqpException? error)
+    {
+        if (error is null)
+            return writer.Null();
+        writer
+            .List(Descriptor.Error)
+            .Symbol(error.Condition ?? ConditionOf(error.Code))
+            .Text(Excerpt.OfBytes(error.Message, DescriptionBytesMax));
+        if (error.InvalidField is { } field)
+            writer.Map().Symbol("invalid-field").Symbol(field).End();
+        return writer.End();
+    }
 
     private static string ConditionOf(ReplyCode reason) =>
         reason switch

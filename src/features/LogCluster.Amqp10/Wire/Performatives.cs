@@ -3,16 +3,26 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp10.Wire;
 
 /// <summary>The fields of open (section 2.7.1) that the broker uses.</summary>
-internal sealed record Open(string ContainerId, string? HostName, uint FrameBytesMax, uint IdleTimeoutMs, TypedValue Properties)
+internal sealed record Open(
+    string ContainerId,
+    string? HostName,
+    uint FrameBytesMax,
+    uint IdleTimeoutMs,
+    TypedValue DesiredCapabilities,
+    TypedValue Properties
+)
 {
+    /// <summary>The capability with which a client claims its container id as a JMS client id.</summary>
+    public const string SoleConnection = "sole-connection-for-container";
+
     public static Open Read(TypedValue performative)
     {
         var fields = new FieldList(performative);
         var (container, host, frameBytesMax) = (fields.Text(), fields.OptionalText(), fields.OptionalNumber());
         fields.Skip(1);
         var idleTimeoutMs = fields.OptionalNumber();
-        fields.Skip(4);
-        return new(container, host, frameBytesMax ?? uint.MaxValue, idleTimeoutMs ?? 0, fields.Value());
+        fields.Skip(3);
+        return new(container, host, frameBytesMax ?? uint.MaxValue, idleTimeoutMs ?? 0, fields.Value(), fields.Value());
     }
 }
 
@@ -45,12 +55,17 @@ internal sealed record Attach(
 
     public bool Resumes { get; private init; }
 
+    public TypedValue DesiredCapabilities { get; private init; }
+
     public TypedValue Properties { get; private init; }
 
     public int SizeBytes { get; private init; }
 
     /// <summary>Whether the sender settles each delivery as it sends it.</summary>
-    public bool IsPreSettled => SenderSettleMode == 1;
+    public bool IsPreSettled => SenderSettleMode == 1 || Browses;
+
+    /// <summary>Whether the client asks for copies of a queue's messages, which need no settlement.</summary>
+    public bool Browses => IsReceiver && Source is { Copies: true, IsTopic: false };
 
     /// <summary>The terminus at the broker's end.</summary>
     public Terminus Node => IsReceiver ? Source : Target;
@@ -73,12 +88,13 @@ internal sealed record Attach(
             fields.OptionalNumber(),
             fields.Value().Number
         );
-        fields.Skip(2);
+        fields.Skip(1);
         return attach with
         {
             Resumes = !unsettled.Items.IsAtEnd,
             InitialDeliveryCount = deliveryCount ?? 0,
             MessageBytesMax = messageBytesMax > 0 ? messageBytesMax.Value : long.MaxValue,
+            DesiredCapabilities = fields.Value(),
             Properties = fields.Value(),
             SizeBytes = performative.Encoded.Length,
         };
@@ -90,7 +106,7 @@ internal readonly record struct Terminus(TypedValue Value)
 {
     public string? Address => Value[0].Text is { Length: > 0 } address ? address : null;
 
-    public bool IsDurable => Value[1].Number > 0;
+    public bool IsDurable => Value[1].Number > 0 || Value[2].Is("never");
 
     public bool IsDynamic => Value[4].Flag == true;
 

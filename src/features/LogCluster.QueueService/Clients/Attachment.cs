@@ -25,6 +25,7 @@ internal sealed class Attachment : ILinkReceiver
 
     /// <summary>The update being built in this turn.</summary>
     private QueueUpdate? _next;
+    private MessageGroups? _groups;
     private volatile int _leader = NodeId.None.Value;
     private volatile int _epoch;
     private long _serial;
@@ -123,6 +124,14 @@ internal sealed class Attachment : ILinkReceiver
                 ReservedMax = reservedMax,
             }
         );
+
+    /// <summary>Records that the client has received a message of a group, which the channel then claims from each new leader.</summary>
+    public void OwnGroup(uint hash, long offset)
+    {
+        (_groups ??= new()).Assign(hash, _id, offset);
+        if (_groups.IsOverfull)
+            _groups.Trim(_channel.Unsettled.Of(this).Select(held => held.Offset).ToHashSet().Contains);
+    }
 
     public bool IsTo(Uuid queue, int partition) => Queue.Id == queue && _partition == partition;
 
@@ -293,7 +302,7 @@ internal sealed class Attachment : ILinkReceiver
     {
         update.State = new()
         {
-            Consumers = [.. Feeds.Values.Select(feed => feed.Consumer.Describe())],
+            Consumers = [.. Feeds.Values.Select(feed => feed.Consumer.Describe(feed, _session.Connection.Caller.Principal.Name))],
             Held =
             [
                 .. _channel
@@ -301,6 +310,7 @@ internal sealed class Attachment : ILinkReceiver
                     .Select(held => new QueueUpdate.HeldMessage { Offset = held.Offset, LeaderEpoch = held.LeaderEpoch }),
             ],
             IsForced = _session.IsForced,
+            Groups = _groups?.Describe() ?? [],
         };
         if (_session.Node.Failpoints.RepeatsSettlements)
             update.Settled.InsertRange(0, _unstored.SelectMany(sent => sent.Settled));

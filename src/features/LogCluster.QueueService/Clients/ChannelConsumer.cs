@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
@@ -22,6 +23,12 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
 
     public int Prefetch => prefetch;
 
+    /// <inheritdoc cref="ConsumeRequest.Selector"/>
+    public string Selector { get; } = request.Selector;
+
+    /// <inheritdoc cref="ConsumeRequest.Browses"/>
+    public bool Browses { get; } = request.Browses;
+
     /// <summary>The lifecycle status. A new consumer gets no credit, so no delivery overtakes basic.consume-ok.</summary>
     public ConsumerStatus Status { get; set; } = ConsumerStatus.New;
 
@@ -42,7 +49,9 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
             Queue = queue.Id,
             Prefetch = prefetch,
             NoAck = NoAck,
-            Arguments = Arguments.Bytes,
+            Arguments = (
+                Selector.Length == 0 ? Arguments : FieldTable.Of([.. Arguments.Fields, Field.Of("selector", Excerpt.Of(Selector))])
+            ).Bytes,
             IsExclusive = IsExclusive,
             IsActive = Status == ConsumerStatus.Active || !new QueueArguments(queue.Arguments).HasSingleActiveConsumer,
         };
@@ -78,13 +87,17 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
             _ => null,
         };
 
-    public QueueUpdate.ConsumerState Describe() =>
+    public QueueUpdate.ConsumerState Describe(Feed feed, string user) =>
         new()
         {
             Id = id,
             IsExclusive = IsExclusive,
             Priority = Priority,
             Status = (sbyte)Status,
+            Selector = Selector,
+            User = Selector.Length > 0 ? user : "",
+            Browses = Browses,
+            Bookmark = feed.Bookmark,
         };
 }
 
@@ -101,4 +114,7 @@ internal sealed class Feed(ChannelConsumer consumer, Attachment attachment)
     public (long Count, long Bytes) Forwarded { get; set; }
 
     public (long Count, long Bytes) Granted { get; set; }
+
+    /// <summary>Where a browser resumes in the next epoch.</summary>
+    public List<long> Bookmark { get; set; } = [];
 }

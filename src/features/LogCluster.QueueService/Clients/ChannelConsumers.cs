@@ -1,6 +1,9 @@
+using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
@@ -175,8 +178,9 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// </summary>
     public async Task DrainAsync()
     {
-        const int TimeoutMs = 10_000;
-        var (attachments, endMs) = (_attachments.Values.SelectMany(ofQueue => ofQueue).ToList(), Node.MonotonicMs + TimeoutMs);
+        // The end of a drain tells a browser that it has seen the whole queue.
+        var timeoutMs = All.Any(consumer => consumer.Browses) ? int.MaxValue : 10_000;
+        var (attachments, endMs) = (_attachments.Values.SelectMany(ofQueue => ofQueue).ToList(), Node.MonotonicMs + timeoutMs);
         if (attachments is [var first, ..])
             await session.WaitForPublishesAsync(session.PublishesTo(first.Queue));
 
@@ -282,6 +286,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         if (report.Deliveries.Count == 0 || channel.HasFailed)
             return;
         session.Permissions.RequireReading(attachment.Queue);
+        if (attachment.Queue.Subscription is not null && !session.Permissions.IsUnlimited)
+            report.Deliveries.ForEach(RequireTopic);
         var monotonicMs = Node.MonotonicMs;
         foreach (var message in report.Deliveries)
         {
@@ -320,6 +326,14 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         Node.Traffic.OnFetched(bytes);
         if (Node.Quotas.ChargePushed(session.Client, bytes) is > 0 and var pauseMs)
             session.ThrottledUntilMs = Math.Max(session.ThrottledUntilMs, Node.MonotonicMs + pauseMs);
+    }
+
+    /// <summary>Checks the topic of a message, because a subscription may have been filled for a user with wider permissions.</summary>
+    private void RequireTopic(QueueReport.DeliveredMessage delivery)
+    {
+        var message = new AmqpMessage(delivery.Content);
+        if (message.Exchange == Subscription.Exchange && session.FindExchange(message.Exchange, AclOperation.Read) is { } topics)
+            session.Permissions.RequireKey(PermissionKind.Read, topics, Encoding.UTF8.GetString(message.RoutingKey));
     }
 
     private Task WaitForLeadersAsync(ChannelConsumer consumer) =>
@@ -397,10 +411,15 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
 
             Deliver(consumer.Tag, new(message.IsRedelivered, message.FailureCount), content);
             content.Release();
-            Track(
-                new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch) { HasFailedBefore = message.FailureCount > 0 },
-                consumer.NoAck && !channel.HasFailed
-            );
+            if (message.GroupHash != 0 && !consumer.Browses)
+                feed.Attachment.OwnGroup((uint)message.GroupHash, message.Offset);
+            if (consumer.Browses)
+                feed.Bookmark = message.Bookmark;
+            else
+                Track(
+                    new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch) { HasFailedBefore = message.FailureCount > 0 },
+                    consumer.NoAck && !channel.HasFailed
+                );
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);
             consumer.Status = ConsumerStatus.Active;
             _passedOver.Remove(feed);

@@ -56,6 +56,8 @@ internal sealed class ChannelPublisher
     public void Publish(in PublishRequest request, string? replyAddress)
     {
         var routed = Route(request, replyAddress);
+        if (request.IsDelayed)
+            Delay(routed, request.Message.Bytes.Length);
         var bytes = request.Message.MemoryBytes;
         if (IsTransactional)
         {
@@ -210,8 +212,30 @@ internal sealed class ChannelPublisher
         var work = new RoutingWork(RoutingTable.StepsMax);
         routed.IsDenied = _session.Topology.Route(exchange, keys, properties, routed.Queues, work) is not null;
         Charge(work.ChargedSteps);
+        if (_session.ClientId.Length > 0)
+            routed.Queues.RemoveAll(IsOwnNoLocal);
         if (work.IsExceeded)
-            throw AmqpException.Precondition($"the message is too costly to route from {exchange}; use fewer or shorter keys");
+            throw AmqpException.Precondition(
+                $"the message is too costly to route from {exchange}; use fewer or shorter keys, or simpler selectors"
+            );
+    }
+
+    private bool IsOwnNoLocal(AmqpQueue queue) =>
+        queue.Subscription is { NoLocal: true } own
+        && (own.IsPrivate ? queue.Record.Connection == _session.Id : own.ClientId == _session.ClientId);
+
+    /// <summary>Redirects a routed message to the delay queue, and charges the publisher for its later copies.</summary>
+    private void Delay(Routed routed, int sizeBytes)
+    {
+        if (routed.Replies is not null || routed.Queues.Exists(queue => queue.IsDelayQueue))
+            throw AmqpException.Precondition("a direct reply or a message with x-delay cannot have a delivery time");
+        if (routed.Queues is [])
+            return;
+        var delayQueue = _session.FindDelayQueue() ?? throw _session.NotFound("exchange", DeliveryDelays.Exchange);
+        routed.Message = DeliveryDelays.Wrap(routed.Message, routed.Queues);
+        Node.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
+        routed.Queues.Clear();
+        routed.Queues.Add(delayQueue);
     }
 
     /// <summary>Charges routing work to the user, and pauses the connection while the user is throttled.</summary>

@@ -51,6 +51,9 @@ internal sealed class ClientSession
 
     public string User { get; }
 
+    /// <summary>The name under which the client has connected; empty in AMQP 0-9-1.</summary>
+    public string ClientId { get; init; } = "";
+
     public Uuid Id { get; }
 
     public Strand Strand { get; }
@@ -237,6 +240,10 @@ internal sealed class ClientSession
         Permissions.RequireReading(queue);
         return Unlocked(queue);
     }
+
+    /// <summary>Returns the queue of the <see cref="DeliveryDelays"/>; null before its first use in this virtual host.</summary>
+    public AmqpQueue? FindDelayQueue() =>
+        Topology.FindExchange(VirtualHost, DeliveryDelays.Exchange) is { } exchange ? Topology.DelayQueueOf(exchange) : null;
 
     public AmqpException NotFound(string kind, string name) =>
         new(ReplyCode.NotFound, $"no {Destination.Describe(kind, name, VirtualHost)}");

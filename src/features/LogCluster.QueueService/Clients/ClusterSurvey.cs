@@ -23,7 +23,8 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
             LimitUsage = survey.Limit is [var user, var host, var name]
                 ? SessionAdmission.UsageOf(new(CatalogKind.Limit, user, host, name), frontend)
                 : 0,
-            Node = survey.WantsMemory || survey.Limit is [_, ..] ? frontend.Node.Self.Value : 0,
+            HasClientId = survey.ClientId is [var virtualHost, var clientId] && frontend.ClientIds.ContainsKey((virtualHost, clientId)),
+            Node = survey.WantsMemory || survey.ClientId is [_, ..] || survey.Limit is [_, ..] ? frontend.Node.Self.Value : 0,
             ResidentBytes = survey.WantsMemory ? Environment.WorkingSet : 0,
             Leaders = await leaders.DescribeAsync(survey.Queues),
             Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
@@ -54,6 +55,15 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
         return (await AskAsync(new() { Limit = [limit.User, limit.VirtualHost, limit.Name] })).Sum(result =>
             result is null || result.Node == self ? 0 : result.LimitUsage
         );
+    }
+
+    /// <summary>Returns the other nodes that have claimed a client id; null if a live node did not respond.</summary>
+    public async Task<List<int>?> TryFindClaimsAsync((string VirtualHost, string ClientId) key)
+    {
+        var results = await AskAsync(new() { ClientId = [key.VirtualHost, key.ClientId] });
+        return results.Contains(null)
+            ? null
+            : [.. results.Where(result => result!.HasClientId).Select(result => result!.Node).Except([frontend.Node.Self.Value])];
     }
 
     /// <summary>Closes connections across the cluster. Returns false if a broker did not respond.</summary>

@@ -22,6 +22,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
 
     public static IReadOnlyList<string> Types { get; } = ["direct", "fanout", "topic", "headers", HashIndex.Type, DelayedExchanges.Type];
 
+    public static bool IsDeletable(string name) => !Declarations.IsReserved(name) || name == DeliveryDelays.Exchange;
+
     /// <summary>Creates the exchanges that every virtual host has, for its first connection.</summary>
     public async Task DeclareStandardAsync()
     {
@@ -110,7 +112,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
     public async Task DeleteAsync(string given, bool ifUnused)
     {
         var name = NameOf(given);
-        if (Declarations.IsReserved(name))
+        if (!IsDeletable(name))
             throw new AmqpException(
                 ReplyCode.AccessRefused,
                 $"deletion of system {Destination.Describe(Kind, name, session.VirtualHost)} not allowed"
@@ -193,7 +195,7 @@ internal readonly struct ExchangeOperations(ClientSession session)
 
     private void CheckNew(string name, ExchangeRequest request)
     {
-        if (Declarations.IsReserved(name))
+        if (Declarations.IsReserved(name) && !ReferenceEquals(request, ExchangeRequest.OfDeliveryDelays))
             throw Declarations.Reserved(Kind, name);
         session.FindExchange(name, AclOperation.Describe);
         session.FindExchange(name, AclOperation.Create);

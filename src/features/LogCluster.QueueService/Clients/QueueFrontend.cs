@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -15,6 +16,9 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
     public Registry<ILinkReceiver> Addresses { get; } = new();
 
     public Registry<IOpenConnection> Connections { get; } = new();
+
+    /// <summary>The client ids that connections of this node have claimed, each with its session id.</summary>
+    public ConcurrentDictionary<(string VirtualHost, string ClientId), Uuid> ClientIds { get; } = new();
 
     /// <summary>Serializes the decisions of <see cref="SessionAdmission"/>.</summary>
     public Lock AdmissionLock { get; } = new();

@@ -30,7 +30,7 @@ internal sealed class QueueOperations(ClientSession session)
             return exists ? (name, new() { Consumers = 1 }) : throw session.NotFound(Kind, name);
         }
 
-        if (!request.Passive && Declarations.IsReserved(name))
+        if (request is { Passive: false, IsForLink: false } && Declarations.IsReserved(name))
             throw Declarations.Reserved(Kind, name);
         if (!request.Passive && name.Length == 0)
             name = $"{Declarations.GeneratedPrefix}{Node.NewId()}";
@@ -209,23 +209,19 @@ internal sealed class QueueOperations(ClientSession session)
     {
         var described = Destination.Describe(Kind, name, session.VirtualHost);
         var arguments = new QueueArguments(request.Arguments);
+        var isGenerated = Declarations.IsGenerated(name);
         arguments.Check(described, QueueBehavior.OfNewQueue(Node));
         if (arguments.IsAutoCreated && !AutoCreatedQueues.IsValidName(name))
             throw AmqpException.Precondition($"cannot create {described}: its name has a line break, or more than 251 bytes");
         if (
             arguments.IsAutoCreated
-            && (
-                IsTemporary(request)
-                || arguments.Topic is not null
-                || Declarations.IsReserved(name)
-                || !Node.Image.IsFinalizedAt(ReleaseLevel.V011)
-            )
+            && (IsTemporary(request) || arguments.Topic is not null || isGenerated || !Node.Image.IsFinalizedAt(ReleaseLevel.V011))
         )
             throw AmqpException.Precondition(
                 $"invalid arg '{AutoCreatedQueues.Argument}' for {described}: "
                     + "it requires a named, durable queue without x-topic, and a finalized upgrade"
             );
-        if (arguments.IsQuorum && (!request.Durable || request.Exclusive || request.AutoDelete || Declarations.IsReserved(name)))
+        if (arguments.IsQuorum && (!request.Durable || request.Exclusive || request.AutoDelete || isGenerated))
             throw AmqpException.Precondition(
                 $"invalid property for {described}: a quorum queue is durable, named, not exclusive and not auto-delete"
             );
@@ -289,7 +285,10 @@ internal sealed class QueueOperations(ClientSession session)
             MetadataOffset = image.NextOffset,
             Creator = $"{session.Connection.Caller}",
             HasPriority255 = arguments.PriorityMax == byte.MaxValue && (behavior.HasPriority255 || IsInMemory(request)),
-            FollowsRabbit43 = arguments.IsQuorum && (behavior.FollowsRabbit43 || arguments.IsAutoCreated),
+            FollowsRabbit43 = arguments.IsAutoCreated
+                ? arguments.IsQuorum
+                : request.IsForLink || (arguments.IsQuorum && behavior.FollowsRabbit43),
+            Subscription = request.Subscription?.ToRecord(Node.NewNumber()),
         };
         var queue = new AmqpQueue(record);
         if (record.OwnsTopic)

@@ -10,8 +10,17 @@ public sealed record QueueRequest(string Name, bool Durable, bool Exclusive, boo
     /// <summary>Whether to check only that the name exists, ignoring the other properties.</summary>
     public bool Passive { get; init; }
 
+    /// <summary>Whether the service creates the queue for a link. It may then have a reserved name, and has priorities.</summary>
+    internal bool IsForLink { get; init; }
+
+    internal Subscription? Subscription { get; init; }
+
+    /// <summary>The request for a temporary queue with a generated name.</summary>
+    internal static QueueRequest Temporary { get; } =
+        new("", Durable: false, Exclusive: true, AutoDelete: false, default) { IsForLink = true };
+
     internal static QueueRequest AutoCreating(string name) =>
-        new(name, Durable: true, Exclusive: false, AutoDelete: false, AutoCreatedQueues.ArgumentsOf(name));
+        new(name, Durable: true, Exclusive: false, AutoDelete: false, AutoCreatedQueues.ArgumentsOf(name)) { IsForLink = true };
 }
 
 /// <summary>A request to declare an exchange. An existing exchange must have the same properties.</summary>
@@ -19,6 +28,17 @@ public sealed record ExchangeRequest(string Name, string Type, bool Durable, boo
 {
     /// <inheritdoc cref="QueueRequest.Passive"/>
     public bool Passive { get; init; }
+
+    /// <summary>The request for the exchange of the <see cref="DeliveryDelays"/>. Only this instance may use the reserved name.</summary>
+    internal static ExchangeRequest OfDeliveryDelays { get; } =
+        new(
+            DeliveryDelays.Exchange,
+            DelayedExchanges.Type,
+            Durable: true,
+            AutoDelete: false,
+            Internal: true,
+            FieldTable.Of(Field.Of(DelayedExchanges.TypeArgument, "direct"))
+        );
 }
 
 /// <summary>A request to bind a queue or exchange to an exchange, or with <see cref="Unbinds"/> to remove that binding.</summary>
@@ -29,10 +49,21 @@ public sealed record BindingRequest(string Source, string Target, bool IsToQueue
 
 /// <summary>A request to start a consumer.</summary>
 /// <param name="NoAck">Its messages count as acknowledged when they are delivered.</param>
-internal sealed record ConsumeRequest(string Tag, bool NoAck, bool Exclusive, FieldTable Arguments);
+internal sealed record ConsumeRequest(string Tag, bool NoAck, bool Exclusive, FieldTable Arguments)
+{
+    /// <summary>A valid JMS selector; empty for all messages.</summary>
+    public string Selector { get; init; } = "";
+
+    /// <summary>Whether the consumer gets copies of the ready messages, which stay in the queue.</summary>
+    public bool Browses { get; init; }
+}
 
 /// <summary>A request to publish a message to an exchange.</summary>
 /// <param name="Exchange">Empty for the default exchange, whose key is the name of a queue.</param>
 /// <param name="Mandatory">Whether to return the message if it is unroutable.</param>
 /// <param name="BodyBytes">The size of its body, which the message lacks if that is too large.</param>
-internal readonly record struct PublishRequest(string Exchange, string Key, bool Mandatory, AmqpMessage Message, ulong BodyBytes);
+internal readonly record struct PublishRequest(string Exchange, string Key, bool Mandatory, AmqpMessage Message, ulong BodyBytes)
+{
+    /// <summary>Whether the message must wait for its delivery time; see <see cref="DeliveryDelays"/>.</summary>
+    public bool IsDelayed { get; init; }
+}

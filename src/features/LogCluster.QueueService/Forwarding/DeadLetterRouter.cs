@@ -197,6 +197,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         {
             var letter = message is { } found ? route.Compose(found, _letters[offset].Reason, _window.Annotations[offset]) : message;
             _letters[offset].SizeBytes = letter?.Bytes.Length ?? 0;
+            if (_letters[offset].OutboxCount == 0)
+                _letters[offset].FixedTargets = route.FixedTargetsOf(message);
             try
             {
                 yield return (offset, letter);
@@ -324,7 +326,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         foreach (var (offset, message) in Compose([.. due]))
         {
             var (targets, denial, throttleMs) =
-                message is null || !route.Forwards(_letters[offset].Reason) ? ([], null, 0L) : route.Find(message.Value);
+                message is null || !route.Forwards(_letters[offset].Reason) ? ([], null, 0L)
+                : _letters[offset].FixedTargets is { } chosen ? (chosen, null, 0L)
+                : route.Find(message.Value);
             pauseMs = throttleMs;
             _unrouted.Dequeue();
             if (denial is null)
@@ -452,6 +456,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         public List<DeadLetterOutbox>? Tails { get; set; }
 
         public AmqpMessage? Kept { get; set; }
+
+        /// <inheritdoc cref="ForwardingRoute.FixedTargetsOf"/>
+        public List<AmqpQueue>? FixedTargets { get; set; }
 
         /// <summary>The letter's size; null until this leader has read it.</summary>
         public int? SizeBytes { get; set; }

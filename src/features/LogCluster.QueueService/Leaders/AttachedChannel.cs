@@ -28,15 +28,24 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
 }
 
 /// <summary>The leader-side state of a consumer. Credit and deliveries count from the start of its channel's epoch.</summary>
-internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExclusive, long priority)
+internal sealed class QueueConsumer(QueueUpdate.ConsumerState state, AttachedChannel channel)
 {
-    public int Id => id;
+    /// <summary>The consumer as its channel has described it in the current epoch.</summary>
+    public QueueUpdate.ConsumerState State { get; set; } = state;
+
+    /// <summary>The cursor that finds its messages; null if it takes the head of the queue.</summary>
+    public QueueSearch? Search { get; set; }
+
+    /// <summary>The number of its last delivery from a cursor, which orders the round-robin of such consumers.</summary>
+    public long LastTurn { get; set; }
+
+    public int Id => State.Id;
 
     public AttachedChannel Channel => channel;
 
-    public bool IsExclusive => isExclusive;
+    public bool IsExclusive => State.IsExclusive;
 
-    public long Priority => priority;
+    public long Priority => State.Priority;
 
     public (long Count, long Bytes) Limit { get; set; }
 
@@ -51,7 +60,7 @@ internal sealed class QueueConsumer(int id, AttachedChannel channel, bool isExcl
     public ReservedMessages? Reserved { get; set; }
 
     /// <summary>The number of prefetch slots without a sent or reserved message. It may be negative.</summary>
-    public long FreeSlotCount => ReservedMax - Sent.Count - (Reserved?.Count ?? 0);
+    public long FreeSlotCount => Search is not null ? 0 : ReservedMax - Sent.Count - (Reserved?.Count ?? 0);
 
     public bool HasCredit => Sent.Count < Limit.Count && Sent.Bytes < Limit.Bytes;
 

@@ -16,6 +16,8 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
     /// <summary>The single active consumer; null if there is none, or all consumers are active.</summary>
     public QueueConsumer? SingleActive => hasSingleActive ? _active : null;
 
+    public IReadOnlyList<QueueConsumer> All => _byAge;
+
     public bool HasLine => _line.Count > 0;
 
     /// <summary>Adds a consumer. Returns false on a conflict over exclusive access.</summary>
@@ -40,10 +42,10 @@ internal sealed class ConsumerScheduler(bool hasSingleActive)
             Line(_active);
     }
 
-    /// <summary>Adds an active consumer to the rotation, unless it is already there.</summary>
+    /// <summary>Adds an active consumer to the rotation, unless it is already there or has a cursor.</summary>
     public void Line(QueueConsumer consumer)
     {
-        if (consumer.Turn.List is not null || (hasSingleActive && consumer != _active))
+        if (consumer.Turn.List is not null || consumer.Search is not null || (hasSingleActive && consumer != _active))
             return;
         var before = _line.Last;
         while (before?.Value.Priority < consumer.Priority)

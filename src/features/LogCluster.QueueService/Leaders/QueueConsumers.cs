@@ -47,7 +47,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private readonly List<QueueConsumer> _withReserved = [];
 
     /// <summary>The deliveries that the window has made, and whose messages are still to be read.</summary>
-    private readonly List<Delivery> _unread = [];
+    private readonly List<PendingDelivery> _unread = [];
+
+    /// <summary>Null until the queue has a selector, a browser or a message group.</summary>
+    private CursorConsumers? _cursors;
     private long _rereadAtMs = long.MinValue;
 
     /// <summary>Whether the last read is waiting for a download, whose completion ends the backoff.</summary>
@@ -58,6 +61,11 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private long _roomSinceMs = long.MaxValue;
 
     public int ConsumerCount => _turns.Count;
+
+    public bool HasCursors => _cursors is not null;
+
+    /// <summary>The monotonic time at which <see cref="Scan"/> has work, which may be in the past.</summary>
+    public long ScanDueMs => _cursors is null ? long.MaxValue : store.Drive(_ => _cursors.NextDueMs());
 
     /// <summary>Whether the last dispatch had credit for a message whose delivery mark was not stored yet.</summary>
     public bool WaitsForMark { get; private set; }
@@ -116,7 +124,20 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
         if (update.IsLast)
             Drop(channel);
+        else if (channel is { Consumers.Count: 0, Unacknowledged.Count: 0 })
+            WithCursors(cursors => cursors.ReleaseGroups(channel));
         return true;
+    }
+
+    /// <summary>Advances the cursors by one short step.</summary>
+    public void Scan()
+    {
+        foreach (var consumer in store.Drive(_ => _cursors!.Scan()))
+        {
+            consumer.Channel.Consumers.Remove(consumer.Id);
+            Remove(consumer);
+            ReportTo(consumer.Channel).Refused.Add(consumer.Id);
+        }
     }
 
     /// <summary>Delivers some messages. Returns false if another call would do nothing.</summary>
@@ -197,7 +218,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         facts.Queue = queue.Id;
         facts.Partition = partition;
         (facts.Ready, facts.Unacknowledged) = store.Drive(window => (window.ReadyCount, window.Consumers.UnackedCount));
-        facts.Consumers = ConsumerCount;
+        (facts.Consumers, facts.IsFull) = (ConsumerCount, store.IsFull);
+        WithCursors(cursors => facts.HasOnlyUnmatched = cursors.HasOnlyUnmatched);
         if (_turns.SingleActive is { } active)
             (facts.ActiveAttachment, facts.ActiveConsumer) = (active.Channel.Id, active.Id);
         var reservedCount = _withReserved.Sum(consumer => consumer.Reserved!.Count);
@@ -241,6 +263,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Notifies all channels that this leader is stopping.</summary>
     public void Close()
     {
+        _cursors?.Close();
         foreach (var channel in _channels.Values)
         {
             channel.Open = default;
@@ -297,6 +320,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     private void Remove(QueueConsumer consumer)
     {
         _turns.Remove(consumer);
+        WithCursors(cursors => cursors.Remove(consumer));
         if (consumer.Reserved is not { } reserved)
             return;
         _withReserved.Remove(consumer);
@@ -307,10 +331,20 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         });
     }
 
+    private void WithCursors(Action<CursorConsumers> action) =>
+        _ =
+            _cursors is not null
+            && store.Drive(_ =>
+            {
+                action(_cursors);
+                return true;
+            });
+
     private long IfAhead(long monotonicMs) => monotonicMs > node.MonotonicMs ? monotonicMs : long.MaxValue;
 
     private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)
     {
+        var claimedGroups = channel.Epoch == 0 ? state.Groups : [];
         channel.Epoch = update.Epoch;
         channel.Open = default;
         var held = state.Held.Where(one => store.IsSame(one.Offset, one.LeaderEpoch)).Select(one => one.Offset).ToList();
@@ -346,15 +380,20 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 // Its room stays until its next credit says otherwise, or a length limit would strike in between.
                 consumer.ReservedMax -= consumer.Sent.Count;
                 consumer.Limit = consumer.Sent = default;
+                consumer.State = listed;
                 continue;
             }
 
-            consumer = new(listed.Id, channel, listed.IsExclusive, listed.Priority);
-            if (_turns.TryAdd(consumer))
+            consumer = new(listed, channel);
+            if (listed.Browses || _turns.TryAdd(consumer))
                 channel.Consumers.Add(listed.Id, consumer);
             else
                 report.Refused.Add(listed.Id);
         }
+
+        if (claimedGroups.Count > 0 || state.Consumers.Exists(listed => listed.Browses || listed.Selector.Length > 0))
+            _cursors ??= store.Drive(window => new CursorConsumers(window, store, _turns, node));
+        WithCursors(cursors => cursors.Attach(channel, claimedGroups));
     }
 
     private void Settle(AttachedChannel channel, IEnumerable<(long Offset, Settlement Outcome)> verdicts) =>
@@ -369,6 +408,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         var outcome = node.Failpoints.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
         Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, outcome))]);
         Invariant.Check(channel.Unacknowledged.Count == 0);
+        WithCursors(cursors => cursors.ReleaseGroups(channel));
         ReportTo(channel).IsLost = true;
     }
 
@@ -385,6 +425,10 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 return true;
         }
 
+        if (node.MonotonicMs >= _rereadAtMs)
+            _cursors?.Choose(_unread, DeliveriesPerTurn, DeliveryTurnBytes);
+        if (_unread.Count > 0)
+            return true;
         var (count, bytes) = MayDeliver(window) ? _turns.Demand(DeliveriesPerTurn, DeliveryTurnBytes) : default;
         var hasMore = count > 0 && store.Fill(window, new(count, IsForHolder: true));
         if (count == 0 && _turns.HasLine && MayDeliver(window) && window.ReadyCount > 0)
@@ -396,6 +440,12 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             batchBytes += record.Batch == last?.Batch ? 0 : record.Batch.SizeBytes;
             if (last is not null && (record.Offset < last.Offset || (record.Batch != last.Batch && batchBytes > DeliveryTurnBytes)))
                 break;
+            if (record.Facts.GroupHash != 0)
+            {
+                (_cursors ??= new(window, store, _turns, node)).UseGroups();
+                return true;
+            }
+
             WaitsForMark = !window.Consumers.TryReserve(record);
             if (WaitsForMark || _turns.Next(record.Facts.SizeBytes) is not { } consumer)
                 break;
@@ -432,7 +482,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                 break;
             _turns.Correct(consumer, 1, record.Facts.SizeBytes);
             consumer.Room.UseReserved(roomSinceMs);
-            _unread.Add(new(record, consumer.Channel, consumer, window.Consumers.IsRedelivery(record), ShownCount: 0));
+            _unread.Add(new(record, consumer.Channel, consumer, window.Consumers.IsRedelivery(record)));
             window.Consumers.Transfer(record, consumer.Channel);
             last = record;
         }
@@ -463,6 +513,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Checks that no message is left for which a consumer of the channel has credit.</summary>
     private GetOutcome CheckDrained(DeliveryWindow window, AttachedChannel channel)
     {
+        if (channel.Consumers.Values.FirstOrDefault() is { Search: not null } searching)
+            return _cursors!.MayDeliverTo(searching) ? GetOutcome.WaitsForDelivery : GetOutcome.Answered;
         if (
             !MayDeliver(window)
             || !channel.Consumers.Values.Any(consumer => _turns.IsActive(consumer) && consumer.Sent.Count < consumer.Limit.Count)
@@ -496,14 +548,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private void Deliver(DeliveryWindow window, OpenRecord record, AttachedChannel channel, QueueConsumer? consumer)
     {
-        var shownCount = window.Settings.CountsRequeues ? record.DeliveryCount : 0;
-        _unread.Add(
-            new(record, channel, consumer, window.Consumers.IsRedelivery(record), shownCount)
-            {
-                FailureCount = window.Consumers.FailureCountOf(record),
-                Annotations = window.Annotations[record.Offset],
-            }
-        );
+        _unread.Add(PendingDelivery.Of(record, channel, consumer, window));
         window.Consumers.Deliver(record, channel);
     }
 
@@ -520,37 +565,30 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             (_rereadAtMs, _rereadsAfterDownload) = (node.MonotonicMs + RereadAfterMs, store.IsLoading);
         for (var i = 0; i < _unread.Count; i++)
         {
-            var (record, channel, consumer, _, shownCount) = _unread[i];
-            var message =
-                i < messages.Count && messages[i] is { } found ? Annotated(found, shownCount, _unread[i].Annotations) : (AmqpMessage?)null;
-            if (message is null)
+            var (record, channel, consumer, _) = _unread[i];
+            var message = i < messages.Count && messages[i] is { } found ? _unread[i].Complete(found, node.Budgets.Bodies) : null;
+            if (message is not null)
+                Report(channel, message);
+            else if (_unread[i].Bookmark is null)
                 Settle(channel, [(record.Offset, i < messages.Count ? Settlement.Missing : Settlement.Unseen)]);
-            else
-                Report(_unread[i], message.Value);
+            else if (i >= messages.Count)
+                Rewind(consumer!, record.Offset);
             if (consumer is not null)
-                _turns.Correct(consumer, message is null ? -1 : 0, (message?.Bytes.Length ?? 0) - record.Facts.SizeBytes);
+                _turns.Correct(consumer, message is null ? -1 : 0, (message?.Content.Length ?? 0) - record.Facts.SizeBytes);
         }
 
         _unread.Clear();
     }
 
-    private void Report(in Delivery delivery, AmqpMessage message)
+    private void Rewind(QueueConsumer browser, long offset) => WithCursors(_ => browser.Search!.Cursor.Rewind(offset));
+
+    private void Report(AttachedChannel channel, QueueReport.DeliveredMessage message)
     {
-        var channel = delivery.Channel;
         Meter.Add(QueueEvent.DeliverGet, 1);
-        Meter.Add(QueueEvent.Redeliver, delivery.IsRedelivered ? 1 : 0);
+        Meter.Add(QueueEvent.Redeliver, message.IsRedelivered ? 1 : 0);
         var report = ReportTo(channel);
-        report.Deliveries.Add(
-            new()
-            {
-                Consumer = delivery.Consumer?.Id ?? 0,
-                Offset = delivery.Record.Offset,
-                IsRedelivered = delivery.IsRedelivered,
-                FailureCount = delivery.FailureCount,
-                Content = message.Bytes,
-            }
-        );
-        var bytes = channel.Open.Bytes + message.Bytes.Length;
+        report.Deliveries.Add(message);
+        var bytes = channel.Open.Bytes + message.Content.Length;
         channel.Open = bytes < ReportBytes ? (report, bytes) : default;
     }
 
@@ -567,35 +605,6 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         channel.Open = (report, 0);
         _reports.Add((channel, report));
         return report;
-    }
-
-    /// <summary>Adds the delivery count and consumer annotations. The result replaces the message and its lease.</summary>
-    private AmqpMessage Annotated(AmqpMessage message, int count, ReadOnlyMemory<byte> annotations)
-    {
-        if (count <= 0 && annotations.IsEmpty)
-            return message;
-        var properties = message.Properties.Annotate(annotations);
-        if (count > 0 && properties.WithAnnotations([Field.Of("x-delivery-count", count)]) is { AreDeliverable: true } counted)
-            properties = counted;
-        var copy = message.WithoutBody().With(properties).WithBody(message.Body.Span, node.Budgets.Bodies);
-        message.Release();
-        return copy;
-    }
-
-    /// <param name="Consumer">Null for basic.get.</param>
-    /// <param name="ShownCount">The earlier deliveries, if the queue counts them.</param>
-    private readonly record struct Delivery(
-        OpenRecord Record,
-        AttachedChannel Channel,
-        QueueConsumer? Consumer,
-        bool IsRedelivered,
-        int ShownCount
-    )
-    {
-        public int FailureCount { get; init; }
-
-        /// <summary>The encoded annotations that consumers have added.</summary>
-        public ReadOnlyMemory<byte> Annotations { get; init; }
     }
 }
 

@@ -15,7 +15,7 @@ namespace LogCluster.QueueService.Leaders;
 /// partition 0 also deletes a queue that is auto-delete or has expired. Any thread may post.
 /// <code>
 /// 1. commands   updates of channels, requests, and the results of writes
-/// 2. dispatch   consumers get all that they have credit for
+/// 2. dispatch   cursors scan one step, and consumers get all that they have credit for
 /// 3. limits     the window discards the messages that have expired or are too many
 /// 4. respond    to basic.get and to inquiries, which then see the effects of the steps before
 /// 5. route      dead letters are forwarded, and the changes are stored when that is due
@@ -256,6 +256,8 @@ internal sealed class QueueLeader
         for (var left = _inbox.Count; left > 0 && _inbox.TryTake(out var command); left--)
             await HandleAsync(command);
         _consumers.EndGracePeriods();
+        if (_consumers.HasCursors && IsOpen)
+            await ScanAsync();
         await DispatchAsync();
         await EnforceLimitsAsync();
         await FollowConsumersAsync(graceMs: ReconnectMs);
@@ -266,6 +268,11 @@ internal sealed class QueueLeader
         StoreWhenDue();
         dueMs = Math.Min(Math.Min(dueMs, _consumers.NextDueMs()), Math.Min(_store.Maintain(), DeleteAtMs));
         dueMs = _respondAtMs > _node.MonotonicMs && _pendingRequests.Count > 0 ? Math.Min(dueMs, _respondAtMs) : dueMs;
+        var scanAtMs = _consumers.ScanDueMs;
+        if (scanAtMs <= _node.MonotonicMs)
+            Wake();
+        else
+            dueMs = Math.Min(dueMs, scanAtMs);
         _alarm.WakeBy(_isStoring ? dueMs : Math.Min(dueMs, _storeAtMs));
         _consumers.SendReports(_links);
         // A busy queue must not keep the thread from all others.
@@ -346,6 +353,13 @@ internal sealed class QueueLeader
         });
         var storing = _store.StoreAsync();
         _node.Spawn(async () => isStored.TrySetResult(await storing));
+    }
+
+    private Task ScanAsync()
+    {
+        var startedAt = _node.Time.GetTimestamp();
+        _consumers.Scan();
+        return _node.GiveWayIfSlowAsync(startedAt);
     }
 
     private async ValueTask DispatchAsync()

@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Records;
@@ -19,7 +21,7 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
     public static MessageFormat Published { get; } = new(isDelayed: false);
 
     /// <summary>The format with default priority 4, as in a RabbitMQ 4.3 quorum queue.</summary>
-    public static MessageFormat WithMiddlePriority { get; } = new(isDelayed: false, defaultPriority: 4);
+    public static MessageFormat WithMiddlePriority { get; } = new(isDelayed: false, JmsFields.DefaultPriority);
 
     /// <summary>The format of delay queues. A message's timestamp is its due time, or 0 if that header is missing.</summary>
     public static MessageFormat Delayed { get; } = new(isDelayed: true);
@@ -36,21 +38,26 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
         return null;
     }
 
+    /// <summary>Returns the facts of a message that entered its queue at this wall-clock time, except for its sizes.</summary>
+    public MessageFacts FactsOf(MessageProperties properties, long timestampMs) =>
+        new(timestampMs)
+        {
+            TtlMs = properties.TtlMsFrom(timestampMs) ?? long.MaxValue,
+            Priority = properties.Priority ?? defaultPriority,
+            GroupHash = Crc32C.Compute(properties.GroupId.Span),
+        };
+
     public MessageFacts FactsOf(in RecordView record)
     {
         if (isDelayed)
             return new(DueMsOf(record));
-        return MayHaveTtlOrPriority(record) && FindPublished(record, body: [])?.Properties is { } properties
-            ? new(record.TimestampMs)
-            {
-                TtlMs = properties.TtlMsFrom(record.TimestampMs) ?? long.MaxValue,
-                Priority = properties.Priority ?? defaultPriority,
-            }
+        return AffectsDelivery(record) && FindPublished(record, body: [])?.Properties is { } properties
+            ? FactsOf(properties, record.TimestampMs)
             : new(record.TimestampMs) { Priority = defaultPriority };
     }
 
-    /// <summary>Checks the property flags for a TTL or a priority without copying the head. Most messages have neither.</summary>
-    private static bool MayHaveTtlOrPriority(in RecordView record)
+    /// <summary>Checks the property flags for a TTL, priority or group without copying the head. Most messages have none.</summary>
+    private static bool AffectsDelivery(in RecordView record)
     {
         foreach (var header in record.Headers)
         {
@@ -59,7 +66,7 @@ internal sealed class MessageFormat(bool isDelayed, byte defaultPriority = 0) : 
             var flagsAt = exchangeBytes < rest.Length ? exchangeBytes + 1 + rest[exchangeBytes] + sizeof(int) : rest.Length;
             if (BinaryPrimitives.TryReadUInt16BigEndian(rest[Math.Min(flagsAt, rest.Length)..], out var flags))
             {
-                if ((flags & MessageProperties.TtlAndPriorityFlags) != 0)
+                if (MessageProperties.AffectDelivery(flags))
                     return true;
             }
         }

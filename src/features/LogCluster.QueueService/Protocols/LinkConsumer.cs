@@ -7,6 +7,8 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Messages;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Rules.Selectors;
 
 namespace LogCluster.QueueService.Protocols;
 
@@ -48,29 +50,49 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     /// <summary>Unsettled deliveries may use an eighth of the memory that they leave free, so that new links still find room.</summary>
     bool IConsumerChannel.IsBusy => !_owner.IsOpen || _owner.IsCongested || 8 * _memory.Bytes > _memory.Budget.FreeBytes;
 
-    /// <summary>Starts consuming from a queue, or from a temporary subscription to a topic.</summary>
-    /// <param name="name">Identifies the consumer to operators.</param>
-    /// <param name="isPreSettled">Whether messages count as acknowledged when they are delivered.</param>
-    /// <param name="priority">The consumer priority, or null.</param>
-    public async Task OpenAsync(LinkAddress source, string name, bool isPreSettled, long? priority)
+    /// <summary>Starts consuming from a queue, or browsing it.</summary>
+    /// <param name="selector">A JMS selector; empty for all messages.</param>
+    public async Task OpenAsync(LinkAddress source, ConsumerOptions options, string selector, bool browses)
     {
         await Session.WaitForTurnAsync();
-        var (exchange, queue) = RouteOf(source);
-        if (exchange.Length > 0)
+        if (RouteOf(source).Exchange.Length > 0)
         {
-            _topic = (exchange, queue);
-            queue = await CreateTemporaryAsync(isTopic: false);
-            await new ExchangeOperations(Session).BindAsync(new(exchange, queue, IsToQueue: true, _topic.Value.Key, default));
-        }
-        else if (source.Kind == AddressKind.AutoCreatedQueue)
-        {
-            _ = Session.FindQueue(queue, AclOperation.Read);
-            await new QueueOperations(Session).AutoCreateAsync(queue);
+            await SubscribeAsync(new("", "", IsDurable: false, IsShared: false) { Topic = source.Name, Selector = selector }, options);
+            return;
         }
 
-        var arguments = priority is { } number ? FieldTable.Of(Field.Of(ChannelConsumer.PriorityArgument, number)) : default;
-        await _consumers.ConsumeAsync(queue, new(Excerpt.Of(name), isPreSettled, Exclusive: false, arguments));
+        CheckSelector(selector);
+        _ = Session.FindQueue(source.Name, AclOperation.Read);
+        if (source.Kind == AddressKind.AutoCreatedQueue)
+            await new QueueOperations(Session).AutoCreateAsync(source.Name);
+        await _consumers.ConsumeAsync(source.Name, options.ToRequest() with { Selector = selector, Browses = browses });
     }
+
+    /// <summary>Starts consuming from a topic subscription, which is created or replaced if necessary.</summary>
+    public async Task SubscribeAsync(Subscription subscription, ConsumerOptions options)
+    {
+        const int AttemptsMax = 4;
+        const int RetryPauseMs = 200;
+        await Session.WaitForTurnAsync();
+        CheckSelector(subscription.Selector);
+        _topic = RouteOf(new(AddressKind.Topic, subscription.Topic));
+        Authorize();
+        if (!subscription.IsPrivate && _topic.Value.Exchange != Subscription.Exchange)
+            throw new AmqpException(ReplyCode.NotFound, "a temporary topic has no durable or shared subscriptions");
+        // The previous consumer may still be leaving, and a non-durable subscription may be ending with it.
+        for (var attempt = 1; !await TrySubscribeAsync(subscription, options); attempt++)
+            await (attempt < AttemptsMax ? Session.Node.PauseAsync(RetryPauseMs) : throw SubscriptionOperations.InUse(subscription));
+    }
+
+    /// <inheritdoc cref="SubscriptionOperations.Find"/>
+    public async Task<Subscription> FindAsync(Subscription named)
+    {
+        await Session.WaitForTurnAsync();
+        return new SubscriptionOperations(Session).Find(named);
+    }
+
+    /// <inheritdoc cref="SubscriptionOperations.DeleteAsync"/>
+    public Task UnsubscribeAsync(Subscription subscription) => new SubscriptionOperations(Session).DeleteAsync(subscription);
 
     /// <summary>Starts receiving direct replies, which are pre-settled. Returns the queue name that responders publish to.</summary>
     public string OpenReplies() => (_replies = new(tag: "", _consumers, Session)).Address;
@@ -132,11 +154,59 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         return _consumers.CloseAsync(isOrderly ? Settlement.Returned : Settlement.Requeued);
     }
 
+    private static void CheckSelector(string selector)
+    {
+        try
+        {
+            _ = MessageSelector.Parse(selector);
+        }
+        catch (FormatException e)
+        {
+            throw new AmqpException(ReplyCode.PreconditionFailed, e.Message) { Condition = "amqp:invalid-field" };
+        }
+    }
+
+    private async Task<bool> TrySubscribeAsync(Subscription subscription, ConsumerOptions options)
+    {
+        var subscriptions = new SubscriptionOperations(Session);
+        var queue = subscription.IsPrivate ? await DeclareTemporaryAsync(subscription) : subscription.QueueName;
+        var isBound = false;
+        try
+        {
+            if (!subscription.IsPrivate)
+                await subscriptions.DeclareAsync(subscription);
+            await subscriptions.BindAsync(queue, _topic!.Value);
+            isBound = true;
+            await _consumers.ConsumeAsync(queue, options.ToRequest() with { Exclusive = !subscription.IsShared });
+            return true;
+        }
+        catch (AmqpException e)
+            when (!subscription.IsPrivate && (e.Code == ReplyCode.NotFound || (isBound && e.Code == ReplyCode.AccessRefused)))
+        {
+            return false;
+        }
+    }
+
     private void FlushReplies()
     {
         if (_replies is { HasWork: true })
             Guard(_replies.Flush);
     }
+}
+
+/// <summary>The settings of a <see cref="LinkConsumer"/> that apply to any source.</summary>
+/// <param name="Name">Identifies the consumer to operators.</param>
+/// <param name="IsPreSettled">Whether messages count as acknowledged when they are delivered.</param>
+/// <param name="Priority">The consumer priority, or null.</param>
+public sealed record ConsumerOptions(string Name, bool IsPreSettled, long? Priority)
+{
+    internal ConsumeRequest ToRequest() =>
+        new(
+            Excerpt.Of(Name),
+            IsPreSettled,
+            Exclusive: false,
+            Priority is { } number ? FieldTable.Of(Field.Of(ChannelConsumer.PriorityArgument, number)) : default
+        );
 }
 
 /// <summary>The protocol's side of a <see cref="LinkConsumer"/>.</summary>
@@ -151,6 +221,6 @@ public interface IConsumerOwner : ILinkOwner
     /// <summary>Sends a message, which is borrowed until the call returns. If the link fails instead, the message is requeued.</summary>
     void Deliver(ulong tag, DeliveryHistory history, AmqpMessage message);
 
-    /// <summary>Reports that the queue was deleted, or has an exclusive consumer after a failover.</summary>
+    /// <summary>Reports that the queue was deleted or is in exclusive use after a failover, or that the selector is too costly.</summary>
     void OnCancelled();
 }

@@ -29,10 +29,7 @@ public abstract class LinkEndpoint
     public async Task<string> CreateTemporaryAsync(bool isTopic)
     {
         await Session.WaitForTurnAsync();
-        var (name, _) = await new QueueOperations(Session).DeclareAsync(
-            new("", Durable: false, Exclusive: true, AutoDelete: false, default)
-        );
-        _temporary.Add(Session.Topology.FindQueue(Session.VirtualHost, name) ?? throw Session.NotFound("queue", name));
+        var name = await DeclareTemporaryAsync(subscription: null);
         if (isTopic)
             await new ExchangeOperations(Session).CreateTemporaryTopicAsync(name);
         return name;
@@ -65,6 +62,13 @@ public abstract class LinkEndpoint
             Guard(action);
         });
 
+    private protected async Task<string> DeclareTemporaryAsync(Subscription? subscription)
+    {
+        var (name, _) = await new QueueOperations(Session).DeclareAsync(QueueRequest.Temporary with { Subscription = subscription });
+        _temporary.Add(Session.Topology.FindQueue(Session.VirtualHost, name) ?? throw Session.NotFound("queue", name));
+        return name;
+    }
+
     private protected abstract void Authorize();
 
     private protected abstract Task FinishAsync(bool isOrderly);
@@ -74,7 +78,7 @@ public abstract class LinkEndpoint
         address.Kind switch
         {
             AddressKind.Exchange => (address.Name, address.Key),
-            AddressKind.Topic => Declarations.IsGenerated(address.Name) ? (address.Name, "") : ("amq.topic", address.Name),
+            AddressKind.Topic => Declarations.IsGenerated(address.Name) ? (address.Name, "") : (Subscription.Exchange, address.Name),
             AddressKind.AutoCreatedQueue
                 when Declarations.IsGenerated(address.Name)
                     && Session.Topology.FindExchange(Session.VirtualHost, address.Name) is not null => (address.Name, ""),

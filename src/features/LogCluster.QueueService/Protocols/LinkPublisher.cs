@@ -2,6 +2,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Protocols;
 
@@ -21,6 +22,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     private long _pendingBytes;
     private int _reservedBytes;
     private bool _isReturned;
+    private bool _isDelayed;
 
     /// <summary>A decaying maximum of the message sizes. It starts high, so that a new link gets little credit.</summary>
     private int _expectedBytes = 128 << 10;
@@ -50,14 +52,17 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     }
 
     /// <summary>Waits until the quota, the memory budget and the topology allow the next <see cref="Publish"/>.</summary>
-    public async ValueTask ReserveAsync(LinkAddress address, int sizeBytes)
+    public async ValueTask ReserveAsync(LinkAddress address, MessageProperties properties, int bodyBytes)
     {
-        var bytes = AmqpMessage.MemoryBytesOf(sizeBytes);
+        var bytes = AmqpMessage.MemoryBytesOf(properties.Bytes.Length + bodyBytes);
         _expectedBytes = Math.Max(bytes, _expectedBytes - (_expectedBytes / 8));
         if (!HasRoom)
             await Session.Waits.UntilClientMayAsync(() => HasRoom);
         if (_target is null)
             await CreateIfMissingAsync(address);
+        _isDelayed = DeliveryDelays.DelayMsOf(properties, Session.Node.Runtime.WallClockMs) > 0;
+        if (_isDelayed && Session.FindDelayQueue() is null && Exists(address))
+            await CreateDelayQueueAsync();
         try
         {
             await Budget.AcquireAsync(bytes, cancellation: Session.Connection.Closing);
@@ -85,7 +90,10 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         _isReturned = false;
         try
         {
-            _publisher.Publish(new(names.Exchange, names.Key, isMandatory, message, (ulong)body.Length), replyAddress: null);
+            _publisher.Publish(
+                new(names.Exchange, names.Key, isMandatory, message, (ulong)body.Length) { IsDelayed = _isDelayed },
+                replyAddress: null
+            );
         }
         catch (AmqpException)
         {
@@ -151,6 +159,17 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         if (!Exists(address))
             await new QueueOperations(Session).AutoCreateAsync(address.Name);
     }
+
+    /// <summary>Creates the delay queue as the node, because all users of the virtual host share it.</summary>
+    private Task CreateDelayQueueAsync() =>
+        DirectSession.UseAsync(
+            Session.QueueFrontend,
+            AmqpAccess.Installer,
+            Session.VirtualHost,
+            user: "",
+            installer => installer.DeclareAsync(ExchangeRequest.OfDeliveryDelays),
+            hasEveryPermission: true
+        );
 
     private void ReleaseReservation()
     {

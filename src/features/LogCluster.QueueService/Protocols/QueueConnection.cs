@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Wire;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -20,6 +21,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     private const int CheckIntervalMs = 1_000;
 
     private readonly long _connectedMs;
+    private readonly ClientIdClaim? _clientId;
     private long _heartbeatAtMs = long.MaxValue;
     private long _disconnectAtMs = long.MaxValue;
     private int _silentMs;
@@ -33,7 +35,11 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     {
         login.StopDeadline();
         (Login, Parameters) = (login, parameters);
-        Session = new(login.Entered.Frontend, login.Connection, login.Entered.VirtualHost, login.User, this);
+        Session = new(login.Entered.Frontend, login.Connection, login.Entered.VirtualHost, login.User, this)
+        {
+            ClientId = parameters.ClientId,
+        };
+        _clientId = parameters.IsClientIdUnique ? new(Session) : null;
         _connectedMs = Node.Runtime.WallClockMs;
     }
 
@@ -61,8 +67,6 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     public bool IsEnding => Session.IsEnding;
 
     public long MonotonicMs => Node.MonotonicMs;
-
-    public long WallClockMs => Node.Runtime.WallClockMs;
 
     SessionAdmission IOpenConnection.Admission => Session.Admission;
 
@@ -261,6 +265,12 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
         await Session.Admission.OpenAsync();
         await Session.WaitForTopologyAsync();
         await new ExchangeOperations(Session).DeclareStandardAsync();
+        if (_clientId is not null && !await _clientId.TryAcquireAsync())
+            throw new AmqpException(ReplyCode.NotAllowed, $"another connection uses the client id '{Excerpt.Of(Session.ClientId)}'")
+            {
+                Condition = "amqp:invalid-field",
+                InvalidField = "container-id",
+            };
         WriteOpened();
         if (Parameters.HeartbeatMs > 0)
             _heartbeatAtMs = MonotonicMs + (Parameters.HeartbeatMs / 2);
@@ -334,6 +344,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     private void OnCleanedUp()
     {
         _isCleanedUp = true;
+        _clientId?.Release();
         Session.QueueFrontend.Connections.Remove(Session.Id);
         Node.Metrics?.Connections.Add(-1);
     }
@@ -361,6 +372,12 @@ public sealed record ConnectionParameters(string Protocol, int FrameBytesMax)
         get;
         init => field = value.Bytes.Length <= KeptPropertyBytesMax ? value : default;
     }
+
+    /// <inheritdoc cref="ClientSession.ClientId"/>
+    public string ClientId { get; init; } = "";
+
+    /// <summary>Whether to reject the connection if another one in its virtual host has claimed the client id.</summary>
+    public bool IsClientIdUnique { get; init; }
 
     public int ChannelsMax { get; init; } = ChannelsMaxOffered;
 

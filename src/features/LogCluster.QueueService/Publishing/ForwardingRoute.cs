@@ -33,11 +33,15 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         var head = annotations.IsEmpty ? message.WithoutBody() : message.WithoutBody().With(message.Properties.Annotate(annotations));
         head =
-            reason == DeathReason.Due
-                ? DelayedExchanges.AsDue(head)
-                : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
+            queue.HasEnvelopes ? DeliveryDelays.Unwrap(head, _ => null).Head
+            : reason == DeathReason.Due ? DelayedExchanges.AsDue(head)
+            : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
         return head.WithBody(message.Body.Span, node.Budgets.Bodies);
     }
+
+    /// <summary>Returns the queues that were chosen when a stored message was sent; null if it is routed now.</summary>
+    public List<AmqpQueue>? FixedTargetsOf(AmqpMessage? stored) =>
+        queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.Unwrap(waiting, FindQueue).Targets : null;
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
     /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>
@@ -78,6 +82,8 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         targets.RemoveAll(target => circle.Contains(target.Name));
         return (targets, null);
     }
+
+    private AmqpQueue? FindQueue(string name) => topology.FindQueue(queue.VirtualHost, name);
 
     private static Sender? SenderOf(string caller) =>
         caller.Length == 0 ? null : new(RouteOwner.CallerOf(caller)!, AmqpContext.ClientId, "AMQP dead letters");

@@ -65,7 +65,9 @@ internal static class MessageRecords
     {
         if (queue.IsDelayQueue)
         {
-            var delayMs = DelayedExchanges.DelayMsOf(message.Properties);
+            var delayMs = queue.HasEnvelopes
+                ? DeliveryDelays.DelayMsOf(message.Properties, wallClockMs)
+                : DelayedExchanges.DelayMsOf(message.Properties);
             headers.Add(RecordHeader.OfText(QueueHeaders.DelayMs, $"{delayMs - DelayedExchanges.LeadMsOf(delayMs)}"));
             headers.Add(RecordHeader.OfText(MessageFormat.DueHeader, $"{wallClockMs + delayMs}"));
         }

@@ -166,7 +166,16 @@ internal sealed class MemoryWriter(AmqpQueue queue, LengthGuard guard, TopologyC
             Queue = Queue.Id,
             Contents = batch.ConvertAll(publication => BodyPool.Retain(publication.Message.Bytes)),
         };
-        return await links.CallAsync<QueueCounts>(leader, append) switch
+        var result = await links.CallAsync<QueueCounts>(leader, append);
+        // A slow subscriber loses nothing: its publishers wait.
+        if (Queue.Subscription is not null && result is { Messages: >= 0 and var takenCount })
+        {
+            if (takenCount == 0)
+                return null;
+            batch.RemoveRange((int)takenCount, batch.Count - (int)takenCount);
+        }
+
+        return result switch
         {
             null when Queue.IsLost(Node.Image) => (batch.Count, ""),
             null => (0, "its node did not respond"),

@@ -29,6 +29,15 @@ public record AmqpFailpoints
     /// <summary>Whether a delayed message waits in its delay queue for the last moments of its delay.</summary>
     public bool WaitsForDueTime { get; init; } = true;
 
+    /// <summary>Whether cursors see a requeued message that they have passed.</summary>
+    public bool RescansRequeued { get; init; } = true;
+
+    /// <summary>Whether cursors return to the messages that they skipped when a message group loses its owner.</summary>
+    public bool RewindsForReleasedGroups { get; init; } = true;
+
+    /// <summary>Whether channels keep their message groups across a failover.</summary>
+    public bool RestoresGroups { get; init; } = true;
+
     /// <summary>Whether the queue cleaner keeps every message that is neither acknowledged nor discarded.</summary>
     public bool RemovesOnlyFinished { get; init; } = true;
 

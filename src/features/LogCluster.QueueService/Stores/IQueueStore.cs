@@ -23,6 +23,9 @@ internal interface IQueueStore
     /// <summary>Whether the log's disk is short of space.</summary>
     bool IsShortOfSpace => false;
 
+    /// <summary>Whether a store in memory had no room for the last message.</summary>
+    bool IsFull => false;
+
     /// <summary>Whether the oldest messages exist only in the object store. Reading them may fail even though the log is intact.</summary>
     bool HasRemotePart => false;
 
@@ -57,6 +60,13 @@ internal interface IQueueStore
     /// <summary>Lazily reads open messages in any order; a lost message yields null. Throws <see cref="IOException"/>.</summary>
     /// <remarks>Each message is borrowed until the enumeration continues or ends.</remarks>
     IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets);
+
+    /// <summary>
+    /// Shows some unfinished messages from an offset on to a visitor, within <see cref="Drive"/>. Throws <see cref="IOException"/>.
+    /// </summary>
+    /// <param name="visit">Gets a description of the record and its borrowed properties. Returns false to end the scan.</param>
+    /// <returns>The offset at which to continue; the same offset while it cannot be read.</returns>
+    long Scan(DeliveryWindow window, long offset, Func<OpenRecord, MessageProperties, bool> visit);
 
     /// <summary>Adds messages to a store in memory, and returns how many it had room for. A log gets its messages from producers.</summary>
     int Append(List<ReadOnlyMemory<byte>> contents);

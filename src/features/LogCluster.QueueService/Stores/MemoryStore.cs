@@ -4,6 +4,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
@@ -70,6 +71,8 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     public bool HadLeader => false;
 
+    public bool IsFull { get; private set; }
+
     /// <summary>A random epoch, because a store that replaces a failed store restarts its offsets at 0.</summary>
     public int LeaderEpoch { get; }
 
@@ -109,7 +112,8 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         var messages = new List<AmqpMessage?>(records.Count);
         try
         {
-            records.ForEach(record => messages.Add(MessageOf(record)));
+            // A browser only describes its records.
+            records.ForEach(record => messages.Add(MessageOf(_window.Find(record.Offset) ?? record)));
         }
         catch (IOException)
         {
@@ -135,7 +139,34 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         }
     }
 
-    public int Append(List<ReadOnlyMemory<byte>> contents) => contents.TakeWhile(bytes => TryAppend(new(bytes))).Count();
+    public long Scan(DeliveryWindow window, long offset, Func<OpenRecord, MessageProperties, bool> visit)
+    {
+        var (endOffset, bytesLeft) = (Math.Min(EndOffset, offset + MessagesPerFill), 2 * SmallQueueBytes);
+        for (var continues = true; continues && offset < endOffset && bytesLeft > 0; offset++)
+        {
+            if (!window.IsPending(offset))
+                continue;
+            var record = new OpenRecord(
+                offset,
+                SourceBatch.None,
+                offset < window.NextOffset ? window.Find(offset)!.Facts : _spill.FactsOf(offset)
+            );
+            if (MessageOf(window.Find(offset) ?? record) is not { } message)
+                continue;
+            continues = visit(record, message.Properties);
+            bytesLeft -= message.Bytes.Length;
+            message.Release();
+        }
+
+        return offset;
+    }
+
+    public int Append(List<ReadOnlyMemory<byte>> contents)
+    {
+        var count = contents.TakeWhile(bytes => TryAppend(new(bytes))).Count();
+        IsFull = count < contents.Count;
+        return count;
+    }
 
     public bool IsSame(long offset, int leaderEpoch) => leaderEpoch == LeaderEpoch && offset < EndOffset;
 
@@ -220,12 +251,12 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private bool TryAppend(AmqpMessage message)
     {
-        var facts = new MessageFacts(_node.Runtime.WallClockMs)
+        var facts = ((MessageFormat)_declaration.Format).FactsOf(message.Properties, _node.Runtime.WallClockMs);
+        facts = facts with
         {
-            TtlMs = message.Properties.TtlMsFrom(_node.Runtime.WallClockMs) ?? long.MaxValue,
             BodyBytes = message.Body.Length,
             SizeBytes = message.Bytes.Length,
-            Priority = (byte)Math.Min(message.Properties.Priority ?? 0, _window.Settings.Scan.PriorityMax),
+            Priority = (byte)Math.Min(facts.Priority, _window.Settings.Scan.PriorityMax),
         };
         // The heap orders only the records of the window, so a queue with priorities admits each at once.
         var isOrdered = _window.Settings.Scan.PriorityMax > 0;

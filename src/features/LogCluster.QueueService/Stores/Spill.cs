@@ -18,12 +18,12 @@ namespace LogCluster.QueueService.Stores;
 /// than it leaves of that share.
 /// </para>
 /// <code>
-/// timestamp (8) | TTL (8) | size of the body (4) | checksum of the message (4) | message
+/// timestamp (8) | TTL (8) | size of the body (4) | checksum of the message (4) | group hash (4) | message
 /// </code>
 /// </summary>
 internal sealed class Spill(AmqpContext node, Principal? user)
 {
-    private const int HeaderBytes = 24;
+    private const int HeaderBytes = 28;
 
     /// <summary>The memory per spilled message: its position, plus spare list capacity.</summary>
     private const int EntryMemoryBytes = 8;
@@ -68,6 +68,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
             TtlMs = BinaryPrimitives.ReadInt64BigEndian(header[8..]),
             BodyBytes = Math.Clamp(BinaryPrimitives.ReadInt32BigEndian(header[16..]), 0, sizeBytes),
             SizeBytes = sizeBytes - HeaderBytes,
+            GroupHash = BinaryPrimitives.ReadUInt32BigEndian(header[24..]),
         };
     }
 
@@ -134,6 +135,7 @@ internal sealed class Spill(AmqpContext node, Principal? user)
         BinaryPrimitives.WriteInt64BigEndian(header[8..], facts.TtlMs);
         BinaryPrimitives.WriteInt32BigEndian(header[16..], facts.BodyBytes);
         BinaryPrimitives.WriteUInt32BigEndian(header[20..], Crc32C.Compute(message));
+        BinaryPrimitives.WriteUInt32BigEndian(header[24..], facts.GroupHash);
         part.File.Write(part.SizeBytes, header);
         part.File.Write(part.SizeBytes + HeaderBytes, message);
         part.Ends.Add(part.SizeBytes + HeaderBytes + message.Length);

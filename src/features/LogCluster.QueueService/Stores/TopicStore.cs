@@ -2,8 +2,10 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.Records;
 using LogCluster.Storage;
 
 namespace LogCluster.QueueService.Stores;
@@ -71,8 +73,12 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public bool Fill(DeliveryWindow window, FillRequest request)
     {
-        // Behind a backlog a new record matters only if it may overtake, or make the queue too long.
-        if (window.AvailableCount <= request.Count || window.Settings is { Length: not null } or { Scan.PriorityMax: > 0 })
+        // Behind a backlog a new record matters only if it may overtake, match a cursor, or make the queue too long.
+        if (
+            window.AvailableCount <= request.Count
+            || window.Cursors.Count > 0
+            || window.Settings is { Length: not null } or { Scan.PriorityMax: > 0 }
+        )
             WatchRecords();
         return share.Fill(request with { Buffers = _buffers });
     }
@@ -80,6 +86,22 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     public List<AmqpMessage?> Read(List<OpenRecord> records) => Messages.Read(records, long.MaxValue);
 
     public IEnumerable<(long Offset, AmqpMessage? Message)> Read(IReadOnlyList<long> offsets) => Messages.Read(offsets);
+
+    public long Scan(DeliveryWindow window, long offset, Func<OpenRecord, MessageProperties, bool> visit)
+    {
+        var (settings, endOffset) = (window.Settings.Scan, window.Cursors.ScanEndOffset);
+        offset = Math.Max(offset, Log.LogStartOffset);
+        _ = share.Log.Visit(ref offset, settings, (in record, batch) =>
+            record.Offset < endOffset && (!window.IsPending(record.Offset) || Show(record, batch))
+        );
+        return Math.Min(offset, endOffset);
+
+        bool Show(in RecordView record, SourceBatch batch) =>
+            visit(
+                new(record.Offset, batch, share.Log.FactsOf(record, settings)),
+                MessageRecords.ToMessage(record, queue.Name, body: []).Properties
+            );
+    }
 
     public int Append(List<ReadOnlyMemory<byte>> contents) => 0;
 

@@ -1,10 +1,13 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Rules.Selectors;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -87,6 +90,14 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// <summary>Whether this is the hidden queue of a delayed exchange.</summary>
     public bool IsDelayQueue => record.DelayedExchange.Length > 0;
 
+    /// <summary>Whether this is the delay queue of the <see cref="DeliveryDelays"/>.</summary>
+    public bool HasEnvelopes => record.DelayedExchange == DeliveryDelays.Exchange;
+
+    /// <summary>The topic subscription whose messages the queue stores; null for other queues.</summary>
+    public Subscription? Subscription { get; } = Subscription.Of(record);
+
+    private MessageSelector? Selector => field ??= MessageSelector.Parse(Subscription?.Selector);
+
     public QueueOptions Options { get; private set; } = new(record, policy: null);
 
     public override string Declarer => record.Owner;
@@ -108,7 +119,19 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     private AmqpName DirectPermission => field ??= AmqpName.OfExchange(VirtualHost, "");
 
-    public override long MemoryBytes => base.MemoryBytes + 3_000;
+    public override long MemoryBytes =>
+        base.MemoryBytes
+        + 3_000
+        + (Subscription is { } known ? (50L * known.Selector.Length) + (4L * (known.Name.Length + known.ClientId.Length)) : 0);
+
+    /// <summary>
+    /// Returns whether the queue's subscription wants a routed message. A wildcard must not bypass the subscriber's topic permission.
+    /// </summary>
+    public bool IsSubscribedTo(AmqpExchange source, string key, SelectorInput message, Authorizer authorizer, RoutingWork work) =>
+        (
+            RouteOwner.CallerOf(record.Owner) is not { } subscriber
+            || new AmqpAccess(authorizer, subscriber, "a subscription").PermitsKey(PermissionKind.Read, source, key)
+        ) && (Selector is null || (Selector.Matches(message) is var matches && work.TrySpend(message.Steps) && matches));
 
     public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {

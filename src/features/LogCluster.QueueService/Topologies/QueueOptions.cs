@@ -77,7 +77,7 @@ internal sealed class QueueOptions
                             ? (int)Math.Min(Limit(DeliveryLimitKey) ?? int.MaxValue, int.MaxValue - 1) + 1
                             : null,
                     DefaultDeliveryLimit =
-                        !arguments.IsQuorum ? null
+                        !arguments.IsQuorum ? (behavior.FollowsRabbit43 ? int.MaxValue : null)
                         : arguments.IsAutoCreated ? AutoCreatedQueues.DeliveryLimit
                         : DefaultDeliveryLimit + 1,
                     Length =

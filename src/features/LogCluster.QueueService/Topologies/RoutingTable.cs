@@ -85,9 +85,13 @@ internal sealed record RoutingTable
         List<AmqpExchange> exchanges = [first];
         List<AmqpBinding> matches = [];
         Destination? denied = null;
+        JmsFields? fields = null;
         for (var i = 0; i < exchanges.Count && !work.IsExceeded; i++)
         {
             var exchange = exchanges[i];
+            // A client must not choose the targets of a delayed message.
+            if (exchange.Name == DeliveryDelays.Exchange)
+                continue;
             if (exchange.DelayQueue is { } name && work.TryRead(properties.Bytes.Length) && DelayedExchanges.DelayMsOf(properties) > 0)
             {
                 if (ByName.GetValueOrDefault((exchange.VirtualHost, name, true)) is AmqpQueue { Phase: QueuePhase.Ready } delayQueue)
@@ -121,6 +125,11 @@ internal sealed record RoutingTable
                 return false;
             }
 
+            if (
+                target is AmqpQueue { Subscription: not null } subscribed
+                && !subscribed.IsSubscribedTo(source, keys[0], fields ??= new(properties), authorizer, work)
+            )
+                return false;
             if (!visited.Add(target))
                 return true;
             if (target is AmqpQueue queue)

@@ -13,6 +13,9 @@ public sealed class AmqpException(ReplyCode code, string reason) : Exception(rea
     /// <summary>The AMQP 1.0 error condition, if the wire protocol has one that is more specific than the reason.</summary>
     public string? Condition { get; init; }
 
+    /// <summary>The AMQP 1.0 field that the condition concerns, if clients look for it.</summary>
+    public string? InvalidField { get; init; }
+
     /// <summary>The text for the client. It begins with the name of the code, such as NOT_FOUND, which frameworks look for.</summary>
     public string ReplyText => $"{JsonNamingPolicy.SnakeCaseUpper.ConvertName($"{code}")} - {Message}";
 

@@ -50,6 +50,12 @@ public enum Descriptor : byte
 {
     None,
 
+    /// <summary>A filter of the Apache registry. Its wire descriptor is in <see cref="ApacheFilters"/>.</summary>
+    Selector,
+
+    /// <inheritdoc cref="Selector"/>
+    NoLocal,
+
     /// <summary>A descriptor that is not listed here.</summary>
     Unknown,
     Open = 0x10,
@@ -84,4 +90,11 @@ public enum Descriptor : byte
     AmqpSequence,
     AmqpValue,
     Footer,
+}
+
+/// <summary>The numeric descriptors of the JMS filters in the Apache AMQP registry.</summary>
+public static class ApacheFilters
+{
+    public const long NoLocal = 0x468C_0000_0003;
+    public const long Selector = 0x468C_0000_0004;
 }

@@ -10,9 +10,6 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     /// <summary>The maximum size of published properties. It leaves room for a direct reply-to address.</summary>
     public const int BytesMax = BasicProperties.FrameRoomBytes - 100;
 
-    /// <summary>The bits of the first two octets that announce a TTL or a priority, in both encodings.</summary>
-    public const int TtlAndPriorityFlags = BasicProperties.ExpirationFlag | BasicProperties.PriorityFlag;
-
     /// <summary>The annotation with the history of a dead letter: one table for each queue and reason, the latest first.</summary>
     public const string DeathsAnnotation = "x-death";
 
@@ -20,6 +17,9 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
 
     /// <summary>The headers; for AMQP 1.0, the application properties and the annotations that begin with x-.</summary>
     public IEnumerable<Field> Headers => IsAmqp10 ? PropertyConversion.HeadersOf(Sections) : Basic.Headers.Fields;
+
+    /// <summary>The name of the message group; empty without one, and in AMQP 0-9-1.</summary>
+    public ReadOnlyMemory<byte> GroupId => IsAmqp10 ? Sections.GroupId : default;
 
     public byte? Priority => IsAmqp10 ? Sections.Priority : Basic.Priority;
 
@@ -43,6 +43,11 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
     private BasicProperties Basic => new(Bytes);
 
     private MessageSections Sections => new(Bytes);
+
+    /// <summary>Returns whether the first two octets of either encoding announce a TTL, a priority or a message group.</summary>
+    public static bool AffectDelivery(ushort flags) =>
+        (flags & (BasicProperties.ExpirationFlag | BasicProperties.PriorityFlag)) != 0
+        || ((byte)flags == MessageSections.Marker && (flags & MessageSections.GroupFlag) != 0);
 
     /// <summary>Throws <see cref="AmqpException"/> if published properties of this size exceed <see cref="BytesMax"/>.</summary>
     public static void CheckPublishedSize(int bytes)

@@ -18,6 +18,9 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
     /// <summary>A property flag that is invalid in AMQP 0-9-1, so no client of that version can publish it.</summary>
     internal const byte Marker = 0x02;
 
+    /// <summary>The flag that announces a group-id.</summary>
+    internal const int GroupFlag = 1 << 9;
+
     private const int FlagBytes = sizeof(ushort);
 
     public TypedValue Header => Find(Descriptor.Header);
@@ -44,6 +47,9 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
     public long? ExpiryMs => Expires && this[PropertyField.AbsoluteExpiryTime].Number is > 0 and var ms ? ms : null;
 
     public string? UserId => this[PropertyField.UserId].Data is { IsEmpty: false } user ? Encoding.UTF8.GetString(user.Span) : null;
+
+    /// <summary>The encoded name of the message group; empty without one.</summary>
+    public ReadOnlyMemory<byte> GroupId => (Flags & GroupFlag) == 0 ? default : this[PropertyField.GroupId].Data;
 
     /// <summary>Reads the sections in order.</summary>
     public ValueReader All => new(Bytes[FlagBytes..]);
@@ -149,7 +155,9 @@ public readonly record struct MessageSections(ReadOnlyMemory<byte> Bytes)
         var header = sections.Header;
         var expires = !header[(int)HeaderField.Ttl].IsNull || sections[PropertyField.AbsoluteExpiryTime].Number > 0;
         var flags =
-            (expires ? BasicProperties.ExpirationFlag : 0) | (header[(int)HeaderField.Priority].IsNull ? 0 : BasicProperties.PriorityFlag);
+            (expires ? BasicProperties.ExpirationFlag : 0)
+            | (header[(int)HeaderField.Priority].IsNull ? 0 : BasicProperties.PriorityFlag)
+            | (sections[PropertyField.GroupId].IsText ? GroupFlag : 0);
         BinaryPrimitives.WriteUInt16BigEndian(bytes, (ushort)(Marker | flags));
         return sections;
     }

@@ -92,6 +92,8 @@ public struct ValueReader
                 type,
                 Descriptor.Unknown
             ),
+            { Number: ApacheFilters.Selector } or { Text: "apache.org:selector-filter:string" } => Descriptor.Selector,
+            { Number: ApacheFilters.NoLocal } or { Text: "apache.org:no-local-filter:list" } => Descriptor.NoLocal,
             _ => Descriptor.Unknown,
         };
 

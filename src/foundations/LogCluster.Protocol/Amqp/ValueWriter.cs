@@ -20,7 +20,14 @@ public sealed class ValueWriter(WireWriter buffer)
     }
 
     /// <summary>Writes the descriptor of the next value.</summary>
-    public ValueWriter Describe(Descriptor descriptor) => Raw([(byte)FormatCode.Described, (byte)FormatCode.SmallULong, (byte)descriptor]);
+    public ValueWriter Describe(Descriptor descriptor)
+    {
+        if (descriptor is not (Descriptor.Selector or Descriptor.NoLocal))
+            return Raw([(byte)FormatCode.Described, (byte)FormatCode.SmallULong, (byte)descriptor]);
+        Raw([(byte)FormatCode.Described, (byte)FormatCode.Unsigned64]);
+        buffer.WriteInt64(descriptor == Descriptor.Selector ? ApacheFilters.Selector : ApacheFilters.NoLocal);
+        return this;
+    }
 
     public ValueWriter List(Descriptor descriptor) => Describe(descriptor).List();
 

@@ -1,0 +1,74 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Clients;
+
+/// <summary>Creates, replaces and deletes topic subscriptions for one client. Throws <see cref="AmqpException"/>.</summary>
+internal readonly struct SubscriptionOperations(ClientSession session)
+{
+    /// <summary>How long a non-durable shared subscription survives if no leader has seen its consumers leave.</summary>
+    private const int OrphanedMs = 60_000;
+
+    /// <summary>Returns the stored subscription with this client id and name, or throws if there is none.</summary>
+    public Subscription Find(Subscription named) =>
+        session.FindQueue(named.QueueName, AclOperation.Read)?.Subscription
+        ?? throw session.NotFound("subscription", Excerpt.Of(named.Name));
+
+    /// <summary>Creates the queue of a durable or shared subscription. Another topic or filter replaces one that is not in use.</summary>
+    public async Task DeclareAsync(Subscription wanted)
+    {
+        var (name, queues) = (wanted.QueueName, new QueueOperations(session));
+        var known = session.FindQueue(name, AclOperation.Read)?.Subscription;
+        if (known == wanted)
+        {
+            await queues.AutoCreateAsync(name);
+            return;
+        }
+
+        if (known is not null && known.IsShared != wanted.IsShared)
+            throw AmqpException.Precondition(
+                $"the subscription '{Excerpt.Of(wanted.Name)}' exists, and is {(known.IsShared ? "" : "not ")}shared"
+            );
+        if (known is not null)
+        {
+            // Nothing is deleted unless its replacement can be bound.
+            _ = session.FindQueue(name, AclOperation.Create);
+            _ = session.FindQueue(name, AclOperation.Write);
+            await DeleteAsync(known);
+        }
+
+        // A non-durable subscription is replicated too, so that it survives the node of its first consumer.
+        var request = wanted.IsDurable
+            ? QueueRequest.AutoCreating(name)
+            : new(name, Durable: true, Exclusive: false, AutoDelete: true, FieldTable.Of(Field.Of("x-expires", OrphanedMs)));
+        await queues.DeclareAsync(request with { IsForLink = true, Subscription = wanted });
+        if (Find(wanted) != wanted)
+            throw InUse(wanted);
+    }
+
+    /// <summary>Binds a subscription's queue to its topic. A user who may only read it leaves an existing binding as it is.</summary>
+    public Task BindAsync(string name, (string Exchange, string Key) topic) =>
+        session.Readable(name) is var queue
+        && !session.Permissions.Allows(AclOperation.Write, queue.Protection)
+        && session.Topology.BindingsTo(queue).Exists(binding => (binding.Source.Name, binding.Record.Key) == topic)
+            ? session.ConfirmKnownAsync()
+            : new ExchangeOperations(session).BindAsync(new(topic.Exchange, name, IsToQueue: true, topic.Key, default));
+
+    /// <summary>Deletes a subscription with its messages, unless it has a consumer.</summary>
+    public async Task DeleteAsync(Subscription subscription)
+    {
+        try
+        {
+            await new QueueOperations(session).DeleteAsync(subscription.QueueName, ifUnused: true, ifEmpty: false);
+        }
+        catch (AmqpException e) when (e.Code == ReplyCode.PreconditionFailed)
+        {
+            throw InUse(subscription);
+        }
+    }
+
+    public static AmqpException InUse(Subscription subscription) =>
+        new(ReplyCode.ResourceLocked, $"the subscription '{Excerpt.Of(subscription.Name)}' is in use; close its other consumers first");
+}

@@ -1,0 +1,188 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.DeliveryEngine.Routing;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
+using LogCluster.Rules.Selectors;
+
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// Reads a queue for its cursors, in short steps. Use it under the window's lock.
+/// <code>
+/// 1. Requeued messages come first, and are shown to the cursors that have passed them.
+/// 2. Otherwise the cursor that has waited longest chooses the position. The correlation index may move it ahead.
+/// 3. All cursors within the range of that read share it, and so does the index.
+/// </code>
+/// </summary>
+/// <param name="memory">The index grows while it is smaller than the free part of this budget.</param>
+internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, MemoryBudget memory, AmqpContext node)
+{
+    /// <summary>The selector work after which a step ends: about a millisecond.</summary>
+    private const int StepsPerTurn = 100_000;
+    private const int RetryPauseMs = 200;
+
+    private CorrelationIndex? _index;
+    private long _stepsLeft;
+    private long _retryAtMs = long.MinValue;
+
+    /// <summary>The open searches, in the order in which they choose the next position.</summary>
+    public List<QueueSearch> Searches { get; } = [];
+
+    public long SizeBytes => _index?.SizeBytes ?? 0;
+
+    /// <summary>Returns the monotonic time at which another step has work, which may be in the past.</summary>
+    public long NextDueMs()
+    {
+        var dueMs = window.Cursors.FirstRequeued is null ? long.MaxValue : node.MonotonicMs;
+        foreach (var search in Searches.Where(MustScan))
+            dueMs = Math.Min(dueMs, search.PausedUntilMs);
+        return Math.Max(dueMs, _retryAtMs);
+    }
+
+    public void Step()
+    {
+        // The fill surveys new records, and wakes the leader at the next one.
+        var isSurveying = store.Fill(window, new(Count: 0));
+        if (node.MonotonicMs < _retryAtMs)
+            return;
+        _stepsLeft = StepsPerTurn;
+        try
+        {
+            if ((TryScanRequeued() && TryScanAhead()) || isSurveying)
+                return;
+        }
+        catch (IOException)
+        {
+            // The store reports its own disk, and may recover.
+        }
+
+        _retryAtMs = node.MonotonicMs + RetryPauseMs;
+    }
+
+    private bool MustScan(QueueSearch search)
+    {
+        if (search.ConsumerCount == 0 || search.IsTooCostly)
+            return false;
+        search.Browser?.Continue();
+        if (search.Selector?.CorrelationId is { } id && search.Cursor.Position < (_index ??= new(window)).EndOffset)
+            search.Cursor.AdvanceTo(_index.NextFrom(search.Cursor.Position, id));
+        return search.Cursor.HasRoom
+            && search.Cursor.Position < Math.Min(window.Cursors.EndOffset, search.Browser?.EndOffset ?? long.MaxValue);
+    }
+
+    private bool TryScanRequeued()
+    {
+        if (window.Cursors.FirstRequeued is not { } first)
+            return true;
+        // No cursor has passed a record that is not surveyed.
+        var next = first >= window.Cursors.ScanEndOffset ? long.MaxValue : store.Scan(window, first, ShowRequeued);
+        _ = window.Cursors.TakeRequeued(next - 1);
+        return next > first;
+    }
+
+    private bool ShowRequeued(OpenRecord record, MessageProperties properties)
+    {
+        if (window.Cursors.TakeRequeued(record.Offset) && node.Failpoints.RescansRequeued)
+        {
+            var fields = new JmsFields(properties);
+            foreach (var search in Searches.Where(search => search.Browser is null && record.Offset < search.Cursor.Position))
+            {
+                if (_stepsLeft > -StepsPerTurn && !IsPaused(search))
+                    Show(search, record, fields);
+                else
+                    search.Cursor.Rewind(record.Offset);
+            }
+        }
+
+        return _stepsLeft > 0 && window.Cursors.FirstRequeued is not null;
+    }
+
+    private bool TryScanAhead()
+    {
+        if (_stepsLeft <= 0 || Searches.Find(search => MustScan(search) && !IsPaused(search)) is not { } chooser)
+            return true;
+        var origin = chooser.Cursor.Position;
+        Searches.Remove(chooser);
+        List<QueueSearch> readers = [chooser, .. Searches.Where(search => MustScan(search) && search.Cursor.Position >= origin)];
+        Searches.Add(chooser);
+        var index = _index?.EndOffset >= origin && _index.SizeBytes < memory.FreeBytes ? _index : null;
+        var (first, end) = (window.Cursors.NextPendingFrom(origin), window.Cursors.ScanEndOffset);
+        var next = first >= end ? end : store.Scan(window, first, (record, properties) =>
+                {
+                    var fields = new JmsFields(properties);
+                    if (record.Offset >= index?.EndOffset)
+                        index.Add(record.Offset, fields[SelectorInput.CorrelationIdName] as string);
+                    readers.RemoveAll(search => record.Offset >= search.Cursor.Position && !TryAdvance(search, record, fields));
+                    return readers.Count > 0 && _stepsLeft > 0;
+                });
+        readers.ForEach(search => search.Cursor.AdvanceTo(next));
+        index?.AdvanceTo(next);
+        return next > origin;
+    }
+
+    private bool TryAdvance(QueueSearch search, OpenRecord record, JmsFields fields)
+    {
+        if (_stepsLeft <= 0 || search.Cursor.IsFull || IsPaused(search))
+            return false;
+        search.Cursor.AdvanceTo(record.Offset + 1);
+        Show(search, record, fields);
+        return true;
+    }
+
+    private bool IsPaused(QueueSearch search) =>
+        search.IsTooCostly || (search.PausedUntilMs != long.MinValue && search.PausedUntilMs > node.MonotonicMs);
+
+    private void Show(QueueSearch search, OpenRecord record, JmsFields fields)
+    {
+        const int StepsPerRecord = 10;
+        _stepsLeft -= StepsPerRecord;
+        if (search.Includes(record) && Matches(search, fields))
+            search.Cursor.Add(record);
+    }
+
+    /// <summary>Evaluates a selector, and charges its work like that of routing.</summary>
+    private bool Matches(QueueSearch search, JmsFields fields)
+    {
+        if (search.Selector is null)
+            return true;
+        var matches = search.Selector.Matches(fields);
+        _stepsLeft -= fields.Steps;
+        search.IsTooCostly = fields.IsExceeded;
+        if (node.RoutingThrottle.Charge(search.User, Math.Max(0, fields.Steps - RoutingWork.FreeSteps)) is > 0 and var pauseMs)
+            search.PausedUntilMs = node.MonotonicMs + pauseMs;
+        return matches && !fields.IsExceeded;
+    }
+}
+
+/// <summary>A cursor with its filter. Consumers with the same selector share one, unless the queue has message groups.</summary>
+/// <param name="user">The user who is throttled for costly evaluations.</param>
+internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector, string user)
+{
+    public QueueCursor Cursor => cursor;
+
+    public MessageSelector? Selector => selector;
+
+    public string User => user;
+
+    public BrowseOrder? Browser { get; init; }
+
+    /// <summary>The groups of the queue, and the channel that may get only its own and unassigned ones; null without groups.</summary>
+    public (MessageGroups Groups, Uuid Channel)? Membership { get; init; }
+
+    public int ConsumerCount { get; set; }
+
+    /// <summary>The monotonic time until which its user is throttled.</summary>
+    public long PausedUntilMs { get; set; } = long.MinValue;
+
+    /// <summary>Whether an evaluation has exceeded its limit. The consumers are then cancelled, since they would miss a message.</summary>
+    public bool IsTooCostly { get; set; }
+
+    public bool IsShared => Browser is null && Membership is null && !IsTooCostly;
+
+    /// <summary>Applies the filter, except for the selector.</summary>
+    public bool Includes(OpenRecord record) =>
+        Browser?.Includes(record) ?? (Membership is not var (groups, channel) || groups.IsOpenTo(channel, record.Facts.GroupHash));
+}

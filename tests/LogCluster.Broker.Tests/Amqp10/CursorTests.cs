@@ -1,0 +1,154 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol.Amqp;
+using LogCluster.Simulation.Amqp;
+using static LogCluster.Simulation.Amqp.Amqp10Client;
+
+namespace LogCluster.Broker.Tests.Amqp10;
+
+/// <summary>Selectors, browsers and message groups on queues.</summary>
+public sealed class CursorTests
+{
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Acknowledgements_and_failures_beyond_the_window_survive_a_crash(bool hasPriorities) =>
+        Knob.With(
+            (name, _, real) => name.EndsWith("OpenRecordsMax", StringComparison.Ordinal) ? 200 : real,
+            () => SelectAndCrash(hasPriorities)
+        );
+
+    private static void SelectAndCrash(bool hasPriorities)
+    {
+        const int Count = 2_000;
+        using var broker = AmqpNodes.One();
+        broker.RunAmqp(async channel =>
+        {
+            var client = await broker.OpenAmqp10Async();
+            await (
+                await client.SenderAsync(hasPriorities ? "jobs" : await channel.DeclareAsync("jobs", new() { ["x-queue-type"] = "quorum" }))
+            ).SendNumbersAsync(Count);
+            Assert.Equal(500, (await (await client.AttachAsync(JmsSource("jobs", "n >= 1000 AND n % 2 = 0"))).TakeAsync()).Count);
+            var failing = await client.AttachAsync(JmsSource("jobs", "n = 1501"));
+            failing.Grant(3);
+            for (var i = 0; i < 3; i++)
+                failing.Settle(await failing.NextAsync(), Descriptor.Modified, true);
+            await client.CloseAsync();
+        });
+        broker.Kill();
+        broker.Start();
+        broker.Run(async () =>
+        {
+            var rest = await (await broker.OpenAmqp10Async()).ReceiverAsync("jobs", credit: 0);
+            await rest.FlowAsync(Count, drains: true);
+            Assert.Equal(
+                Enumerable.Range(0, Count).Where(n => n < 1_000 || n % 2 == 1),
+                rest.Deliveries.Select(delivery => int.Parse(delivery.Body))
+            );
+            Assert.Equal(3, rest.Deliveries.Single(delivery => delivery.Body == "1501").FailureCount);
+        });
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Replies_are_found_behind_stale_ones_before_or_after_they_arrive(bool isTemporary) =>
+        Amqp10Nodes.Run(
+            async (_, client, _) =>
+            {
+                var sender = await client.AttachAsync(
+                    Composite(Descriptor.Target, isTemporary ? null : "replies", null, null, null, isTemporary)
+                );
+                await sender.SendNumbersAsync(1_500, With(PropertyField.CorrelationId, "stale"));
+                for (var id = 0; id < 4; id++)
+                {
+                    await sender.SendAsync("before", With(PropertyField.CorrelationId, $"{id}"));
+                    var requester = await client.AttachAsync(JmsSource(sender.Terminus[0].Text!, $"JMSCorrelationID = '{id}'"));
+                    Assert.Equal(["before"], await requester.TakeAsync());
+                    requester.Grant(1);
+                    await sender.SendAsync("after", With(PropertyField.CorrelationId, $"{id}"));
+                    Assert.Equal("after", (await requester.NextAsync(Amqp10Nodes.Moment))?.Body);
+                }
+            }
+        );
+
+    [Fact]
+    public void An_invalid_or_too_costly_selector_detaches_only_its_link() =>
+        Amqp10Nodes.Run(
+            async (_, client, channel) =>
+            {
+                Assert.Equal("Detach amqp:invalid-field", await client.AttachAsync(JmsSource("jobs", "n =")).ErrorAsync());
+                var costly = await client.AttachAsync(JmsSource("jobs", $"s LIKE '%{new string('a', 9_000)}b%'"));
+
+                await (await client.SenderAsync("jobs")).SendAsync(
+                    "job",
+                    Described(Descriptor.ApplicationProperties, new Table { ["s"] = new string('a', 50_000) })
+                );
+
+                Assert.Equal("Detach amqp:resource-deleted", await costly.ErrorAsync());
+                Assert.Equal(["job"], await channel.DrainAsync("jobs"));
+            }
+        );
+
+    [Fact]
+    public void A_browser_sees_the_delivery_order_once_across_a_failover()
+    {
+        using var cluster = AmqpNodes.Three();
+        var (leader, browser) = (CreateQueue(cluster), (Amqp10Link)null!);
+        cluster.Run(async () =>
+        {
+            var client = await cluster.OpenAmqp10Async((leader % 3) + 1);
+            var sender = await client.SenderAsync("jobs");
+            foreach (var body in "1a 7a 4a 7b 4b 1b".Split(' '))
+                await sender.SendAsync(body, Composite(Descriptor.Header, true, body[0] - '0'));
+            browser = await client.AttachAsync(JmsSource("jobs", copies: true));
+            Assert.Equal(["7a", "7b", "4a"], await browser.TakeAsync(3));
+        });
+        cluster.Kill(leader);
+        cluster.RunAmqp((leader % 3) + 1, async channel =>
+        {
+            Assert.Equal(["4b", "1a", "1b"], await browser.TakeAsync());
+            Assert.Equal(6, await channel.CountAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void A_busy_group_blocks_no_other_and_keeps_its_consumer_across_a_failover()
+    {
+        using var cluster = AmqpNodes.Three();
+        var (leader, busy, other) = (CreateQueue(cluster), (Amqp10Link)null!, (Amqp10Link)null!);
+        cluster.Run(async () =>
+        {
+            var client = await cluster.OpenAmqp10Async((leader % 3) + 1);
+            var sender = await client.SenderAsync("jobs");
+            await sender.SendNumbersAsync(2_000, With(PropertyField.GroupId, "large"));
+            await sender.SendAsync("small", With(PropertyField.GroupId, "small"));
+            (busy, other) = (
+                await client.ReceiverAsync("jobs", 0),
+                await (await cluster.OpenAmqp10Async(((leader + 1) % 3) + 1)).ReceiverAsync("jobs", 0)
+            );
+            Assert.Equal(["0"], await busy.TakeAsync(1));
+            Assert.Equal(["small"], await other.TakeAsync());
+        });
+        cluster.Kill(leader);
+        cluster.Run(async () =>
+        {
+            await cluster.Delay(TimeSpan.FromSeconds(20));
+            Assert.Empty(await other.TakeAsync());
+            await busy.FlowAsync(2, drains: true);
+            await busy.DetachAsync();
+            Assert.Equal(Enumerable.Range(1, 1_999), (await other.TakeAsync()).Select(int.Parse));
+        });
+    }
+
+    private static TypedValue With(PropertyField field, string value) =>
+        Composite(Descriptor.Properties, [.. new object?[(int)field], value]);
+
+    /// <summary>Creates the queue jobs, and returns its leader.</summary>
+    private static int CreateQueue(TestCluster cluster)
+    {
+        cluster.Run(async () => await (await cluster.OpenAmqp10Async(1)).SenderAsync("jobs"));
+        return cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value;
+    }
+}
