@@ -79,7 +79,7 @@ public static class FindingText
             Finding.BackupWithoutKey => "the backup has no key, so it omits user credentials. Add one: logctl backup start --key-file FILE",
             Finding.RestoreIncomplete f =>
                 $"clients do not see {Excerpt.OfNames([.. f.Topics])} until the restore is complete, and its restore point does "
-                    + "not expire. Rerun the restore command to resume, or cancel it: logctl restore cancel",
+                    + "not expire. Rerun the restore command to continue, or cancel it: logctl restore cancel",
             Finding.RestoreUnreleased f =>
                 $"retention, compaction and TTLs are paused for the restored {Excerpt.OfNames([.. f.Topics])}. To resume them, "
                     + "run: logctl restore resume",
@@ -134,6 +134,10 @@ public static class FindingText
             Finding.RightLost f =>
                 $"an owner of {f.Work} no longer has a required permission: {f.Denial}. Grant it, or reapply the setting as another user",
             Finding.RouteStopped f => f.Description,
+            Finding.SubscriberSlow f => $"the {QueueText.TitleOf(f.Subscription)} is too slow, and blocks its publishers. "
+                + $"Find it with: logctl queues consumers {QueueText.WordsFor(f.Queue, f.Vhost)}",
+            Finding.SubscriptionAbandoned f => $"the {QueueText.TitleOf(f.Subscription)} has no consumer, and uses {Units.Size(f.Bytes)}. "
+                + $"If it is abandoned, run: logctl queues delete {QueueText.WordsFor(f.Queue, f.Vhost)}",
             Finding.Ownerless f =>
                 $"{f.Work} uses {Excerpt.OfNames(f.Topics)} without an owner, so no ACL or quota applies. Reapply that setting as "
                     + "the user that should own it",

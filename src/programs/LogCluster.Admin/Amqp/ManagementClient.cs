@@ -176,6 +176,9 @@ public sealed class ManagementClient(Cluster cluster)
             HasDeadLetterExchange =
                 (row["arguments"]?["x-dead-letter-exchange"] ?? row["effective_policy_definition"]?["dead-letter-exchange"]) is not null,
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
+            Subscription = row["subscription"] is { } subscription ? SubscriptionOf(subscription) : null,
+            HasOnlyUnmatched = (bool?)row["unmatched"] == true,
+            IsFull = (bool?)row["full"] == true,
             Limit = (string?)row["topic"] == (string?)row["group"] ? new(LimitOf("max-length"), LimitOf("max-length-bytes")) : default,
             Consumers = [.. row["consumer_details"]?.AsArray().Select(one => ConsumerOf(one!)) ?? []],
         };
@@ -187,6 +190,9 @@ public sealed class ManagementClient(Cluster cluster)
 
         double? RateOf(string name) => (double?)row["message_stats"]?[$"{name}_details"]?["rate"];
     }
+
+    private static SubscriptionRow SubscriptionOf(JsonNode row) =>
+        new($"{row["topic"]}", $"{row["name"]}", $"{row["client_id"]}", $"{row["selector"]}", (bool)row["durable"]!, (bool)row["shared"]!);
 
     private static AmqpBindingRow BindingOf(JsonNode row) =>
         new(
@@ -334,8 +340,22 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     public required LengthLimit Limit { get; init; }
 
+    public SubscriptionRow? Subscription { get; init; }
+
+    /// <summary>Whether messages are ready, but no consumer's selector matches any of them.</summary>
+    public bool HasOnlyUnmatched { get; init; }
+
+    /// <summary>Whether the queue is temporary, and had no room for its last message.</summary>
+    public bool IsFull { get; init; }
+
     /// <summary>Empty in a list of queues.</summary>
     public required QueueConsumer[] Consumers { get; init; }
+}
+
+/// <summary>A JMS topic subscription. The name, client id and selector may be empty.</summary>
+public sealed record SubscriptionRow(string Topic, string Name, string ClientId, string Selector, bool IsDurable, bool IsShared)
+{
+    public string Kind => (IsShared ? "shared " : "") + (IsDurable ? "durable" : "non-durable");
 }
 
 /// <summary>The most ready messages that a queue keeps, and the most bytes of their bodies. Null is no limit.</summary>

@@ -46,7 +46,10 @@ internal static class GroupChecks
         problems.AddRange(
             diagnosed.Where(group => group.Verdict.Condition >= Condition.Held).Select(group => new Finding.GroupUnwell(group))
         );
-        var consumed = diagnosed.Exists(group => group.Declared is not null) ? await WithAmqpConsumersAsync(admin) : [];
+        var declared = await TryListQueuesAsync(admin);
+        problems.AddRange(await SubscriptionChecks.RunAsync(admin, declared));
+        // AMQP consumers are not group members.
+        var consumed = declared.Where(queue => queue.Figures.Consumers > 0).Select(queue => queue.Group).ToHashSet(StringComparer.Ordinal);
         var activeCount = active.Union(groups.Where(group => consumed.Contains(group.Group))).Count();
         return (
             new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Verdict.Condition == Condition.Behind)),
@@ -54,17 +57,15 @@ internal static class GroupChecks
         );
     }
 
-    /// <summary>Finds the share groups of queues with AMQP consumers, which are not group members.</summary>
-    private static async Task<HashSet<string?>> WithAmqpConsumersAsync(AdminClient admin)
+    private static async Task<List<AmqpQueueRow>> TryListQueuesAsync(AdminClient admin)
     {
         try
         {
-            var queues = await new ManagementClient(admin.Cluster).QueuesAsync(host: null);
-            return [.. queues.Where(queue => queue.Figures.Consumers > 0).Select(queue => queue.Group)];
+            return await new ManagementClient(admin.Cluster).QueuesAsync(host: null);
         }
         catch (Exception e) when (e is AdminException or IOException)
         {
-            // A missing count must not hide the findings about the groups.
+            // An unavailable queue service must not hide the findings about the groups.
             return [];
         }
     }

@@ -9,6 +9,7 @@ import { Excerpt, RecordDialog } from "./RecordDialog";
 import { Remedies } from "./Remedies";
 import { Table } from "../parts/Table";
 import { Opener } from "../parts/dialogs";
+import { fieldsOf } from "../parts/inputs";
 import { Card, Figures, Live, Notice, Page } from "../parts/layout";
 
 type Props = { queue: Schemas["QueueRow"] };
@@ -66,10 +67,15 @@ function Consumers({ queue }: Props) {
 const addressOf = ({ topic, record }: Schemas["MessageRow"]) => `${record.partition}:${record.offset}:${topic}`;
 
 function Messages({ queue: { name, vhost, topics }, group }: Props & { group: string }) {
-  const query = useLive(["messages", name, vhost], () => api.GET("/api/queue/messages", { params: { query: { name, vhost } } }));
+  const selector = useParameter("selector");
+  const query = useLive(["messages", name, vhost, selector], () => api.GET("/api/queue/messages", { params: { query: { name, vhost, selector } } }));
   const [partition, offset, topic] = useParameter("record").split(":");
   return (
     <Card title="First messages" actions={topics.length === 1 && <Link href={topicPath(topics[0]!)}>Search all messages</Link>}>
+      {vhost && <form className="toolbar" onSubmit={(event) => { event.preventDefault(); setParameters({ selector: fieldsOf(event.currentTarget)("selector") }); }}>
+        <input type="search" name="selector" aria-label="JMS selector" placeholder="JMS selector" defaultValue={selector} />
+        <button>Browse</button>
+      </form>}
       <Live query={query}>
         {({ messages, isExact }) => (
           <>

@@ -27,6 +27,8 @@ const sourcesOf = ({ vhost, topics, bindings }: Queue) => (vhost ? [...new Set(b
 
 export function Queues() {
   const matches = useMatcher();
+  const live = useLive(["queues"], () => api.GET("/api/queues"));
+  const subscriptions = (live.data?.data ?? []).flatMap((queue) => (queue.subscription ? [{ ...queue.subscription, queue }] : []));
   const connections = useLive(["connections"], () => api.GET("/api/connections"));
   const links = (connections.data?.data ?? []).flatMap((connection) =>
     connection.links.map((link, index) => ({ ...link, connection, key: `${connection.name} ${index}` })),
@@ -42,7 +44,7 @@ export function Queues() {
   return (
     <Page title="Queues" actions={actions}>
       <div className="card">
-        <Live query={useLive(["queues"], () => api.GET("/api/queues"))}>
+        <Live query={live}>
           {(queues) => (
             <Table
               label="Queues"
@@ -60,6 +62,25 @@ export function Queues() {
           )}
         </Live>
       </div>
+      {subscriptions.length > 0 && (
+        <Card title="JMS topics and subscriptions">
+          <Table
+            label="Subscriptions"
+            empty="No matching subscriptions."
+            keyOf={(row) => queuePath(row.queue)}
+            rows={subscriptions.filter((row) => matches(`${row.topic} ${row.name} ${row.clientId}`))}
+            columns={[
+              ["Topic", (row) => visible(row.topic), "prose"],
+              ["Subscription", (row) => <Link href={queuePath(row.queue)}>{visible(row.name) || "unnamed"}</Link>, "prose"],
+              ["Client id", (row) => visible(row.clientId), "prose"],
+              ["Kind", (row) => row.kind],
+              ["Selector", (row) => visible(row.selector), "code"],
+              ["Ready", (row) => asCount(row.queue.figures.ready), "number"],
+              ["Consumers", (row) => asCount(row.queue.figures.consumers), "number"],
+            ]}
+          />
+        </Card>
+      )}
       {!!connections.data?.data?.length && (
         <Card title="AMQP connections">
           <Live query={connections}>
