@@ -25,6 +25,62 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     [JmsFact]
     public Task The_Java_example_runs() => RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Hello.java");
 
+    [JmsFact]
+    public async Task Logctl_lists_and_deletes_the_subscription_of_the_JMS_example()
+    {
+        await RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Subscribe.java");
+
+        Assert.Matches(@"orders\.\*\s+large\s+billing\s+durable\s+amount > 100\s+0", await Logctl("queues subscriptions").OutputAsync());
+        await Logctl("queues delete amq.sub.billing.large --execute").RunAsync();
+        Assert.DoesNotContain("billing", await Logctl("queues subscriptions").OutputAsync());
+    }
+
+    [JmsFact]
+    public async Task The_migration_example_moves_a_queue()
+    {
+        await using var target = await AmqpNodes.StartAsync(1);
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+        await client.Channel.QueueDeclareAsync("moved", durable: true, exclusive: false, autoDelete: false);
+        await client.PublishAsync("moved", "tea");
+        string[] urls = [.. new[] { node.Uri, target.UriOf(1) }.Select(uri => $"amqp://{new Uri(uri).Authority}")];
+
+        var output = await new Tool(
+            "java",
+            ["-cp", JmsFactAttribute.ClassPath!, $"{Examples}/MoveQueue.java", .. urls, "moved"]
+        ).OutputAsync();
+
+        await using var arrived = await AmqpClient.ConnectAsync(target.UriOf(1));
+        Assert.Equal(
+            ("moved: 1\n", 0u, 1u),
+            (output, await client.Channel.MessageCountAsync("moved"), await arrived.Channel.MessageCountAsync("moved"))
+        );
+    }
+
+    [Fact]
+    public async Task Logctl_browses_with_a_selector_and_reports_a_backlog_that_no_selector_matches()
+    {
+        var session = await ConnectAsync();
+        var sender = new SenderLink(session, "out", "numbers");
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 600)
+                .Select(async n =>
+                {
+                    using var message = new Message($"body{n}") { ApplicationProperties = new() { ["n"] = n } };
+                    await sender.SendAsync(message);
+                })
+        );
+        var filter = new Map { [new Symbol("any")] = new DescribedValue(new Symbol("apache.org:selector-filter:string"), "n = 598") };
+        var receiver = new ReceiverLink(session, "in", new Source { Address = "numbers", FilterSet = filter }, onAttached: null);
+        receiver.Accept(await receiver.ReceiveAsync(Wait.DefaultTimeout));
+
+        Assert.Contains("no consumer's selector matches", await Logctl("queues describe numbers").OutputAsync());
+        await session.Connection.CloseAsync();
+        var shown = await Logctl("queues peek numbers --selector n>597").OutputAsync();
+        Assert.Equal([599], Enumerable.Range(100, 500).Where(n => shown.Contains($"body{n}", StringComparison.Ordinal)));
+        Assert.Equal(2, (await Logctl("queues peek numbers --selector n>").TryAsync()).ExitCode);
+    }
+
     [Fact]
     public async Task A_backlog_of_large_messages_passes_Proton_a_restart_and_rhea()
     {
@@ -172,6 +228,18 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
         using var again = await receiver.ReceiveAsync(Wait.DefaultTimeout);
         Assert.Equal((12, "refill"), (((Map)again.Body)["boxes"], again.Properties.Subject));
         await session.Connection.CloseAsync();
+    }
+
+    [Fact]
+    public async Task A_wrong_password_is_rejected()
+    {
+        await using var secured = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=shop", "RABBITMQ_DEFAULT_PASS=secret");
+
+        await (await OpenAsync("secret")).CloseAsync();
+        Assert.Equal("amqp:unauthorized-access", (await Assert.ThrowsAsync<AmqpException>(() => OpenAsync("wrong"))).Error.Condition);
+
+        Task<Connection> OpenAsync(string password) =>
+            Connection.Factory.CreateAsync(new Address($"amqp://shop:{password}@127.0.0.1:{secured.AmqpPorts[0]}"));
     }
 
     [Fact]
