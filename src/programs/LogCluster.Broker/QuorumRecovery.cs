@@ -46,7 +46,7 @@ public static class QuorumRecovery
         var remains = SurvivingReplica.Read(log, snapshots, disk, records, wallClockMs);
         if (remains.Voters.KRaftVersion == 0)
             throw new InvalidDataException(
-                $"The metadata log in {metadata} does not list the controllers, so it requires no recovery. Set "
+                $"The metadata log in {metadata} belongs to a static quorum, which requires manual recovery. Set "
                     + "controller.quorum.voters to this controller alone on every node, and process.roles to broker on the others."
             );
         var found =

@@ -88,8 +88,9 @@ internal static class WaitOption
 internal static class ExecuteOption
 {
     public const string Rule = """
-        Commands that delete, move or overwrite data, or cannot be undone, only show a preview until you add --execute.
+        Commands that delete, move or overwrite data only show a preview until you add --execute.
         Commands that create or configure something apply immediately; preview them with --dry-run.
+        That includes adding partitions and shortening retention, which cannot be undone.
         For compatibility with scripts, acls delete, context delete, exchanges unbind and cluster forget also run
         without --execute, but then ask for confirmation on a terminal.
         """;

@@ -86,11 +86,14 @@ internal static class HealthCommand
     )
     {
         var started = Stopwatch.GetTimestamp();
-        while (true)
-        {
-            var checks = await run();
+        for (var shown = ""; ; )
+{
+var checks = await run();
             if (checks.All(check => check.IsHealthy) || Stopwatch.GetElapsedTime(started) + WaitInterval > timeout)
                 return checks;
+            var failing = string.Join(", ", checks.Where(check => !check.IsHealthy).Select(check => check.Area));
+            if (failing != shown && !Console.IsErrorRedirected)
+                CommandContext.Errors.WriteLine($"Waiting for these checks: {shown = failing}. For details, omit --wait.");
             await Task.Delay(WaitInterval, context.Cancellation);
         }
     }
