@@ -8,8 +8,9 @@ namespace LogCluster.Protocol;
 /// </summary>
 public sealed class OffsetBitmap
 {
+    /// <summary>The offsets per chunk, which is part of the stored format.</summary>
     private const int ChunkOffsets = 1 << 16;
-    private const int ChunkBytes = ChunkOffsets / 8;
+    private const int BitsLength = ChunkOffsets / 8;
 
     private readonly Dictionary<long, Chunk> _byFirstOffset = [];
 
@@ -28,7 +29,7 @@ public sealed class OffsetBitmap
 
     public bool IsEmpty => _byFirstOffset.Count == 0;
 
-    public long SizeBytes => (long)_byFirstOffset.Count * ChunkBytes;
+    public long SizeBytes => (long)_byFirstOffset.Count * BitsLength;
 
     public bool Contains(long offset) =>
         _byFirstOffset.TryGetValue(FirstOf(offset), out var chunk) && (chunk.Bits[offset % ChunkOffsets / 8] & MaskOf(offset)) != 0;
@@ -67,7 +68,7 @@ public sealed class OffsetBitmap
         var stored = new List<DeclaredNotes.BitmapChunk>();
         foreach (var (first, chunk) in _byFirstOffset)
         {
-            if (chunk.Bits.AsSpan((int)Math.Clamp((offset - first) / 8, 0, ChunkBytes)).ContainsAnyExcept((byte)0))
+            if (chunk.Bits.AsSpan((int)Math.Clamp((offset - first) / 8, 0, BitsLength)).ContainsAnyExcept((byte)0))
                 stored.Add(new() { FirstOffset = first, Bits = chunk.Compressed ??= Compress(chunk.Bits) });
             else
                 _byFirstOffset.Remove(first);
@@ -90,7 +91,7 @@ public sealed class OffsetBitmap
 
     private sealed class Chunk
     {
-        public byte[] Bits { get; } = new byte[ChunkBytes];
+        public byte[] Bits { get; } = new byte[BitsLength];
 
         /// <summary>Null after a change.</summary>
         public byte[]? Compressed { get; set; }

@@ -11,7 +11,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 namespace LogCluster.Simulation.Amqp;
 
 /// <summary>
-/// Runs JMS consumers under faults and moves. In one queue, selectors must find their messages behind a backlog that nobody wants, while a
+/// Runs JMS consumers under faults and moves. In one queue, selectors must find their messages behind an unmatched backlog, while a
 /// browser reads that backlog. In another, competing workers must get each message group in order, and from one worker at a time.
 /// </summary>
 public static class SelectorScenario

@@ -21,7 +21,8 @@ namespace LogCluster.QueueService.Leaders;
 internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, MemoryBudget memory, AmqpContext node)
 {
     /// <summary>The selector work after which a step ends: about a millisecond.</summary>
-    private const int StepsPerTurn = 100_000;
+    private static int StepsPerTurn => Knob.Of(100_000);
+
     private const int RetryPauseMs = 200;
 
     private CorrelationIndex? _index;

@@ -62,8 +62,9 @@ public sealed record Subscription(string ClientId, string Name, bool IsDurable, 
         const int LengthMax = 110;
         const int HashLength = 32;
         var escaped = part == "DLQ" ? "%44LQ" : Uri.EscapeDataString(part).Replace(".", "%2E", StringComparison.Ordinal);
-        return escaped.Length <= LengthMax
-            ? escaped
-            : $"{escaped[..(LengthMax - HashLength)]}={Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(part)))[..HashLength]}";
+        if (escaped.Length <= LengthMax)
+            return escaped;
+        var hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(part)));
+        return $"{escaped[..(LengthMax - HashLength)]}={hash[..HashLength]}";
     }
 }

@@ -8,13 +8,14 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
 {
     public const byte DefaultPriority = 4;
 
-    private const int BytesPerStep = 4;
+    /// <summary>Searching this many bytes of properties costs one step.</summary>
+    private const int ReadCostDivisor = 4;
 
     private MessageSections? _sections;
 
     protected override object? Read(string identifier)
     {
-        Steps += properties.Bytes.Length / BytesPerStep;
+        Steps += properties.Bytes.Length / ReadCostDivisor;
         var message = _sections ??= properties.ToSections();
         return identifier switch
         {

@@ -1,5 +1,6 @@
 using LogCluster.Admin;
 using LogCluster.Admin.Amqp;
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Operations;
