@@ -196,7 +196,7 @@ public sealed class ConsoleAgreementTests(LiveBroker live) : IClassFixture<LiveB
         Assert.Equal([Columns(rows[0], "partition", "logStartOffset", "newStartOffset")], Moves(preview));
         await BothRefuseAsync("is outside of", $"topics trim {name} --to 11", HttpMethod.Get, $"topics/{name}/trim?to=11");
         await BothWarnAsync(
-            "now: 10 records",
+            "older than that: 10 records",
             $"config alter topic/{name} --set retention.ms=60000 --validate-only",
             $"topics/{name}/config/change?key=retention.ms&value=60000"
         );

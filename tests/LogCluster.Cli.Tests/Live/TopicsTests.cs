@@ -146,7 +146,7 @@ public sealed class TopicsTests(LiveBroker live) : IClassFixture<LiveBroker>
 
     [Theory]
     [InlineData("topics", "logctl topics: add one of list, create, ")]
-    [InlineData("topics create", "logctl topics create: name the topic.")]
+    [InlineData("topics create", "logctl topics create: specify the topic.")]
     [InlineData("topics remove x", "remove")]
     [InlineData("topics create x --config retention.ms", "NAME=VALUE")]
     [InlineData("topics create x --partitions many", "many")]
