@@ -8,6 +8,42 @@ namespace LogCluster.Broker.Tests.Amqp10;
 public sealed class FlowControlTests
 {
     [Fact]
+    public void A_large_message_passes_while_another_user_holds_the_transfer_memory() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var memory = broker.Node.Budgets!.AmqpTransfers;
+                memory.ShareOf(new("User", "other")).Charge(memory.LimitBytes);
+                var part = Described(Descriptor.Data, new byte[100_000]).Encoded.ToArray();
+
+                Assert.Equal(
+                    Descriptor.Accepted,
+                    (await (await client.SenderAsync("jobs")).SendAsync([.. part, .. part, .. part])).Descriptor
+                );
+            }
+        );
+
+    [Fact]
+    public void Management_responses_that_wait_for_credit_are_charged() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                await channel.DeclareAsync("jobs", new() { ["note"] = new string('x', 50_000) });
+                var requests = await client.AttachAsync(Composite(Descriptor.Target, "/management"), name: "pair");
+                await client.AttachAsync(Composite(Descriptor.Source, "/management"), name: "pair");
+                var usedBytes = broker.Node.Budgets!.AmqpObjects.UsedBytes;
+
+                await requests.SendAsync([
+                    .. Composite(Descriptor.Properties, "id", null, "/queues/jobs", "GET").Encoded.Span,
+                    .. Described(Descriptor.AmqpValue, null).Encoded.Span,
+                ]);
+                await broker.Delay(Amqp10Nodes.Moment);
+
+                Assert.InRange(broker.Node.Budgets.AmqpObjects.UsedBytes - usedBytes, 50_000, 100_000);
+            }
+        );
+
+    [Fact]
     public void A_drain_delivers_the_backlog_within_its_credit_on_any_node()
     {
         using var cluster = AmqpNodes.Three();

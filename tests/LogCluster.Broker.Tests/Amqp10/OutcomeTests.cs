@@ -173,6 +173,24 @@ public sealed class OutcomeTests
         );
 
     [Fact]
+    public void One_disposition_does_not_copy_its_annotations_without_limit() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                await (await client.SenderAsync("jobs")).SendNumbersAsync(1_000);
+                var worker = await client.ReceiverAsync("jobs", credit: 0);
+                await worker.FlowAsync(1_000, drains: true);
+                var outcome = Composite(Descriptor.Modified, false, false, new Table { ["x-opt-trace"] = new string('x', 30_000) });
+
+                client.Send(Descriptor.Disposition, true, 0, 999, true, outcome);
+                await worker.DetachAsync();
+
+                Assert.Equal(1_000, await channel.CountAsync("jobs"));
+                Assert.InRange(broker.Node.Budgets!.Queues.UsedBytes, 1, 6 << 20);
+            }
+        );
+
+    [Fact]
     public void A_full_queue_or_a_foreign_user_id_rejects_only_the_message() =>
         Amqp10Nodes.Run(
             async (_, client, channel) =>

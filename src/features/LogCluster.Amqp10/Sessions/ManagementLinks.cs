@@ -24,9 +24,25 @@ internal sealed class RequestLink(Session session, Attach attach) : IncomingLink
         await Connection.GuardAsync(async () =>
         {
             var response = await new ManagementNode(Connection).ServeAsync(sections, body);
+            if (!responses.TrySend(response))
+                await SendLaterAsync(responses, response);
+        });
+    }
+
+    /// <summary>Waits for credit. Meanwhile the response is charged to the user, since each link pair may hold one.</summary>
+    private async Task SendLaterAsync(ResponseLink responses, byte[] response)
+    {
+        const int BytesPerObject = 1_000;
+        Connection.CountObjects(response.Length / BytesPerObject);
+        try
+        {
             while (!responses.TrySend(response) && !responses.IsClosing && !IsClosing)
                 await Connection.WaitForClientAsync(() => responses.CanSend || responses.IsClosing || IsClosing);
-        });
+        }
+        finally
+        {
+            Connection.CountObjects(-(response.Length / BytesPerObject));
+        }
     }
 }
 

@@ -20,7 +20,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
     private const int AttachBytesPerObject = 500;
 
     /// <summary>How long a closed window may hold memory that other deliveries wait for, beyond one frame.</summary>
-    private const int BlockedMsMax = 30_000;
+    private const int BlockedMsMax = 120_000;
 
     /// <summary>The links that the client has not detached, by its handles.</summary>
     private readonly Dictionary<uint, Link> _byHandle = [];

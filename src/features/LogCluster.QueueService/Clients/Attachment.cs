@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Leaders;
@@ -15,6 +16,8 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class Attachment : ILinkReceiver
 {
+    private const int AnnotationBytesMax = 4 << 20;
+
     private readonly ChannelConsumers _channel;
     private readonly ClientSession _session;
     private readonly int _partition;
@@ -26,6 +29,9 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>The update being built in this turn.</summary>
     private QueueUpdate? _next;
     private MessageGroups? _groups;
+
+    /// <summary>The consumer annotations in settlements that are not stored yet; null before the first.</summary>
+    private MemoryCharge? _annotations;
     private volatile int _leader = NodeId.None.Value;
     private volatile int _epoch;
     private long _serial;
@@ -91,6 +97,10 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>The number of consecutive reports rejected for lack of memory.</summary>
     public int RefusalCount { get; private set; }
 
+    /// <summary>Whether a settlement may carry annotations. One disposition may annotate any number of deliveries.</summary>
+    public bool HasRoomForAnnotations =>
+        _annotations is null || _annotations.Bytes < Math.Min(AnnotationBytesMax, _annotations.Budget.FreeBytes / 8);
+
     private QueueUpdate Next
     {
         get
@@ -102,6 +112,8 @@ internal sealed class Attachment : ILinkReceiver
 
     public void Settle(long offset, int leaderEpoch, Settlement outcome, ReadOnlyMemory<byte> annotations = default)
     {
+        if (!HasEnded && !annotations.IsEmpty)
+            (_annotations ??= new(_session.ShareOf(_session.Node.Budgets.AmqpObjects))).Set(_annotations.Bytes + annotations.Length);
         if (!HasEnded)
             Next.Settled.Add(
                 new()
@@ -172,6 +184,7 @@ internal sealed class Attachment : ILinkReceiver
         if (_leader != NodeId.None.Value && !HasEnded)
             Send(new() { IsLast = true });
         _phase = Phase.Ended;
+        _annotations?.Set(0);
         WantsOne = false;
         _session.QueueFrontend.Addresses.Remove(_id);
     }
@@ -261,6 +274,8 @@ internal sealed class Attachment : ILinkReceiver
         _retryAtMs = long.MinValue;
         while (_unstored.TryPeek(out var first) && first.Serial <= report.StoredSerial)
             _unstored.Dequeue();
+        if (_annotations?.Bytes > 0 && report.StoredSerial > 0)
+            _annotations.Set(_unstored.SelectMany(sent => sent.Settled).Concat(_next?.Settled ?? []).Sum(one => one.Annotations.Length));
         WantsOne &= report.ReadyCount < 0;
         RefusalCount = report.Deliveries.Count > 0 ? 0 : RefusalCount;
         _channel.OnReport(this, report);

@@ -109,13 +109,17 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     public void Settle(ulong tag, Settlement outcome, TypedValue annotations)
     {
         Touch();
-        var encoded = ConsumerAnnotations.Encode(annotations);
+        var delivery = _consumers.Unsettled.Select(tag, multiple: false)[0];
+        var isDropped = annotations.IsMap && !delivery.Attachment.HasRoomForAnnotations;
+        if (isDropped)
+            Session.Node.Metrics?.DroppedAnnotations.Add(1);
+        var encoded = isDropped ? [] : ConsumerAnnotations.Encode(annotations);
         if (encoded.Length > ConsumerAnnotations.BytesMax)
             _owner.Fail(
                 new(ReplyCode.ResourceError, $"the annotations of an outcome may have at most {ConsumerAnnotations.BytesMax} bytes")
             );
         else
-            _consumers.Settle(_consumers.Unsettled.Select(tag, multiple: false)[0], outcome, encoded);
+            _consumers.Settle(delivery, outcome, encoded);
     }
 
     /// <inheritdoc cref="ChannelConsumers.Flush"/>

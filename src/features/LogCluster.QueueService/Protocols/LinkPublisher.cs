@@ -25,7 +25,7 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
     private bool _isDelayed;
 
     /// <summary>A decaying maximum of the message sizes. It starts high, so that a new link gets little credit.</summary>
-    private int _expectedBytes = 128 << 10;
+    private int _expectedBytes = 512 << 10;
 
     public LinkPublisher(QueueConnection connection, IPublisherOwner owner)
         : base(connection, owner) => (_owner, _publisher) = (owner, new(this, Session) { Confirms = true });

@@ -50,8 +50,8 @@ public sealed class MemoryBudget
     public MemoryBudget? Spare { get; init; }
 
     /// <summary>
-    /// A user that holds nothing and would have to wait may exceed the limit by so much. For a budget whose last eighth is less than one
-    /// large amount.
+    /// How far a user's only owner of memory may exceed the limit instead of waiting, also in several steps. For a budget whose last eighth
+    /// is less than one large amount.
     /// </summary>
     public long OverdraftBytes { get; init; }
 
@@ -290,7 +290,7 @@ public sealed class MemoryBudget
     /// <param name="heldBytes">The only owner of memory may exceed the limit; null for a caller that must not.</param>
     private bool TryUse(long bytes, long? heldBytes)
     {
-        var overdraftBytes = IsShare && heldBytes == 0 && UsedBytes == 0 ? _whole.OverdraftBytes : 0;
+        var overdraftBytes = IsShare && UsedBytes == heldBytes && heldBytes < _whole.OverdraftBytes ? _whole.OverdraftBytes : 0;
         while (true)
         {
             var usedBytes = _whole.UsedBytes;
