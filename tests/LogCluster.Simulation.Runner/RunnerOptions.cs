@@ -17,7 +17,7 @@ internal sealed record RunnerOptions(
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, "
-        + "amqp-limits, transactions, durability, "
+        + "amqp-limits, amqp-transactions, transactions, durability, "
         + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup or quorum";
 
     private const int DefaultSeedCount = 2_000;
@@ -37,6 +37,7 @@ internal sealed record RunnerOptions(
         ("amqp", 20),
         ("amqp-selectors", 40),
         ("amqp-limits", 20),
+        ("amqp-transactions", 40),
         ("cluster", 20),
         ("network", 20),
         ("gateway", 20),

@@ -9,6 +9,8 @@ public sealed class AmqpTests(ITestOutputHelper output)
 
     public static TheoryData<string> MistakesOfLimits => [.. LimitScenario.Mistakes];
 
+    public static TheoryData<string> TransactionBugs => [.. BankScenario.Bugs];
+
     [Theory]
     [MemberData(nameof(Mistakes))]
     public void A_planted_mistake_is_caught(string name) =>
@@ -25,6 +27,11 @@ public sealed class AmqpTests(ITestOutputHelper output)
     [MemberData(nameof(BugsOfCursors))]
     public void An_injected_bug_in_selectors_or_groups_is_caught(string name) =>
         MistakeHunt.Catch($"amqp-selectors/{name}", seed => SelectorScenario.Run(seed, name), output, seed => SelectorScenario.Run(seed));
+
+    [Theory]
+    [MemberData(nameof(TransactionBugs))]
+    public void An_injected_transaction_bug_is_caught(string name) =>
+        MistakeHunt.Catch($"amqp-transactions/{name}", seed => BankScenario.Run(seed, name), output, seed => BankScenario.Run(seed));
 
     [Fact]
     public void A_leader_that_is_cut_off_does_not_route_with_its_old_topology() => Assert.Null(AmqpScenario.Run(212).Violation);

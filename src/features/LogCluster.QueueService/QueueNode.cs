@@ -16,6 +16,7 @@ using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Stores;
 using LogCluster.QueueService.Topologies;
+using LogCluster.QueueService.Transactions;
 
 namespace LogCluster.QueueService;
 
@@ -39,10 +40,12 @@ public sealed class QueueNode : ILinkReceiver
     private readonly LeaderTable _leaders;
     private readonly QueueFrontend _frontend;
     private readonly QueueCleaner _cleaner;
+    private readonly CoordinatorBridge _transactions;
 
     /// <summary>The restored topics whose queues must not expire yet.</summary>
     private readonly HashSet<Uuid> _unreleased = [];
     private AclImage? _acls;
+    private bool _watchesTransactions;
     private volatile bool _isRunning;
     private volatile bool _isDraining;
 
@@ -64,6 +67,8 @@ public sealed class QueueNode : ILinkReceiver
             node
         );
         _cleaner = new(topology, node);
+        _transactions = new(topology, _links, node);
+        node.Transactions.SendToQueue = _transactions.SendOutcomeAsync;
         node.Authorizer.PermitsQueueStorage = new StorageAccess(node, topology).Permits;
     }
 
@@ -99,6 +104,16 @@ public sealed class QueueNode : ILinkReceiver
         {
             _frontend.Topology.OnFenced();
             _frontend.Connections.All.ForEach(open => open.PostFenced());
+        }
+
+        if (
+            !_watchesTransactions
+            && image.FindTopic(SystemTopic.Transactions.Name) is not null
+            && image.FindTopic(SystemTopic.AmqpTopology.Name) is not null
+        )
+        {
+            _watchesTransactions = true;
+            _node.Spawn(() => _node.Runtime.Loops.RunAsync("AMQP transactions", () => RepeatAsync(_transactions.AbortAbandonedAsync)));
         }
 
         if (_isRunning || image.FindTopic(SystemTopic.AmqpTopology.Name) is null)
@@ -166,6 +181,12 @@ public sealed class QueueNode : ILinkReceiver
                 var called = _frontend.Addresses.All.OfType<Attachment>().Where(one => one.IsTo(call.Queue, call.Partition)).ToList();
                 called.ForEach(attachment => attachment.RetryNow());
                 _links.Respond(message, new QueueRollCall { Attachments = called.ConvertAll(attachment => attachment.Id) });
+                break;
+            case ParticipantCall step:
+                _leaders.Post(step.Queue, step.Partition, message);
+                break;
+            case CoordinatorCall step:
+                _node.Spawn(async () => _links.Respond(message, await _transactions.ServeAsync(step)));
                 break;
             case QueueRoom room:
                 _leaders.Post(room.Queue, 0, message);

@@ -256,6 +256,8 @@ internal sealed class BrokerService : IDisposable
             Controller = _services.Controller,
             Topics = _services.Topics,
             TopologyTopic = _services.AmqpTopic,
+            TransactionTopic = _services.TransactionTopic,
+            Transactions = _replicas.Transactions.Coordinator,
             OffsetsTopic = _services.OffsetsTopic,
             ShareStateTopic = _services.ShareStateTopic,
             Writes = _services.ProduceOver(writes),

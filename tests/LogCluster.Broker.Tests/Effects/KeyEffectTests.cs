@@ -118,6 +118,7 @@ public sealed class KeyEffectTests
         ),
         ("LogCluster.Harness/Nodes/AmqpNodes.cs", ["amqp.listeners", "amqp.management.listener"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpQueueTests.cs", ["amqp.keep.ms"]),
+        ("LogCluster.Broker.Tests/Amqp10/TransactionTests.cs", ["amqp.transaction.bytes.max"]),
         ("LogCluster.Broker.Tests/Amqp/RabbitAdministrationTests.cs", ["amqp.administrator.manages.cluster", "amqp.consumer.timeout.ms"]),
         ("LogCluster.Server.Tests/RabbitImageTests.cs", ["logcluster.ssl.key.location"]),
         ("LogCluster.Broker.Tests/Amqp/AmqpRoutingTests.cs", ["amqp.virtual.hosts"]),

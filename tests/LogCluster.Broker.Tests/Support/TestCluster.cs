@@ -5,6 +5,7 @@ using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Runtime;
+using LogCluster.QueueService.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Buckets;
@@ -93,6 +94,9 @@ internal sealed class TestCluster : IDisposable
     /// <summary>The backup failpoints of the nodes that start from now on.</summary>
     public BackupFailpoints Backup { get; set; } = BackupFailpoints.None;
 
+    /// <summary>The queue service failpoints of the nodes that start from now on.</summary>
+    public AmqpFailpoints Amqp { get; set; } = AmqpFailpoints.None;
+
     public SimulatedBucket Bucket => World.Bucket;
 
     /// <summary>Called for each image before a node applies it.</summary>
@@ -132,6 +136,7 @@ internal sealed class TestCluster : IDisposable
                 Replication = Replication,
                 Gateway = Gateway,
                 Backup = Backup,
+                Amqp = Amqp,
                 Published = image =>
                 {
                     Image = image;

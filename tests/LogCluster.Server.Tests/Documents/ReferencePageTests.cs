@@ -45,6 +45,7 @@ public sealed class ReferencePageTests
         ("api", ["request.duration", "request.size", "response.size"]),
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
         ("cause, topic", ["log.removals"]),
+        ("result", ["amqp.transactions"]),
         ("operation", ["remote.transferred"]),
         ("listener", ["certificate.expiration.timestamp"]),
         ("error", ["produce.errors", "fetch.errors"]),

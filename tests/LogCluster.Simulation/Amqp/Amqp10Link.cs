@@ -37,7 +37,7 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
         (await SendAsync(Amqp10Client.Message(body, sections))).Descriptor;
 
     /// <summary>Sends a message after all earlier ones, as soon as there is credit, and returns its outcome.</summary>
-    public async Task<TypedValue> SendAsync(byte[] message)
+    public async Task<TypedValue> SendAsync(byte[] message, TypedValue state = default)
     {
         var (previous, sent) = (_lastSend, new TaskCompletionSource());
         _lastSend = sent.Task;
@@ -46,7 +46,7 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
         {
             await previous;
             await UntilAsync(() => Credit > 0);
-            id = Transfer(message);
+            id = Transfer(message, state: state);
         }
         finally
         {
@@ -59,16 +59,24 @@ internal sealed class Amqp10Link(Amqp10Client client, int handle, string name)
 
     /// <summary>Sends a message at once, even without credit, and returns its delivery id.</summary>
     /// <param name="isComplete">False to announce more frames.</param>
-    public uint Transfer(ReadOnlySpan<byte> message, bool isSettled = false, bool isComplete = true)
+    public uint Transfer(ReadOnlySpan<byte> message, bool isSettled = false, bool isComplete = true, TypedValue state = default)
     {
-        var (id, room) = (client.NextDeliveryId(), client.FrameBytesMax - 64);
+        var (id, room) = (client.NextDeliveryId(), client.FrameBytesMax - 64 - state.Encoded.Length);
         _deliveryCount++;
         for (var start = 0; start == 0 || start < message.Length; start += room)
         {
             var end = Math.Min(message.Length, start + room);
             client.SendFrame(
                 Descriptor.Transfer,
-                [handle, start == 0 ? id : null, null, 0, isSettled, end < message.Length || !isComplete],
+                [
+                    handle,
+                    start == 0 ? id : null,
+                    null,
+                    0,
+                    isSettled,
+                    end < message.Length || !isComplete,
+                    .. state.IsNull ? [] : new object?[] { null, state },
+                ],
                 message[start..end]
             );
         }

@@ -32,6 +32,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("amqp", AmqpScenario.Run, [.. AmqpScenario.Mistakes]),
         new("amqp-selectors", SelectorScenario.Run, [.. SelectorScenario.Mistakes]),
         new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Mistakes]),
+        new("amqp-transactions", BankScenario.Run, [.. BankScenario.Bugs]),
         new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),

@@ -38,6 +38,8 @@ internal sealed class Amqp10Connection : QueueConnection
 
     protected override long WithheldBytes => _withheldBytes;
 
+    private OpenTransactions Transactions => field ??= new(lastId: WallClockMs << 20);
+
     public override void PostPermissionsChanged() =>
         Post(_ => _sessions.SelectMany(session => session.Links).ToList().ForEach(link => link.Endpoint?.Reauthorize()), state: null);
 
@@ -152,7 +154,7 @@ internal sealed class Amqp10Connection : QueueConnection
         if (_sessions.Count > Parameters.ChannelsMax)
             throw new AmqpException(ReplyCode.ResourceError, $"the connection has reached its limit of {_sessions.Count} sessions");
         CountObjects(1);
-        var session = new Session(this, _channels.Take(), begin, touched => _touched.Add(touched));
+        var session = new Session(this, _channels.Take(), begin, touched => _touched.Add(touched)) { Transactions = Transactions };
         _byChannel.Add(channel, session);
         _sessions.Add(session);
         _ = GuardAsync(() => session.StartAsync(channel));

@@ -55,7 +55,7 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
     public override void OnSent(uint id, ulong tag) => Session.Unsettled.Add(id, this, tag);
 
     /// <summary>Applies an outcome (section 3.4). Without one, the source's default outcome applies, or else released.</summary>
-    public void Settle(ulong tag, TypedValue state)
+    public void Settle(ulong tag, TypedValue state, ClientTransaction? transaction)
     {
         var outcome = UnsettledTransfers.IsOutcome(state) ? state : Request.Source.DefaultOutcome;
         var modified = outcome is { Descriptor: Descriptor.Modified, IsList: true } ? outcome.Items : default;
@@ -65,7 +65,7 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
             : outcome.Descriptor == Descriptor.Rejected || isUndeliverable ? Settlement.Rejected
             : hasFailed ? Settlement.Requeued
             : Settlement.Returned;
-        _consumer.Settle(tag, settlement, annotations);
+        _consumer.Settle(tag, settlement, annotations, transaction);
     }
 
     protected override async Task OpenAsync()

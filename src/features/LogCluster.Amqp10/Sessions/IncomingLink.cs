@@ -57,7 +57,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
     }
 
     /// <summary>Processes a message, whose body is valid until the call completes. An <see cref="AmqpException"/> rejects it.</summary>
-    protected abstract ValueTask ProcessAsync(Transfer transfer, MessageSections sections, ReadOnlyMemory<byte> body);
+    protected abstract ValueTask ProcessAsync(IncomingDelivery delivery, MessageSections sections, ReadOnlyMemory<byte> body);
 
     /// <summary>Returns whether an error concerns the link's target, so that later messages would fail as well.</summary>
     protected virtual bool EndsLink(AmqpException error) => false;
@@ -98,12 +98,16 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
             try
             {
                 if (delivery.Transfer is not { Format: 0, HasState: false })
-                    throw Errors.Unsupported("custom message formats, resumed deliveries or transactional transfers");
+                    throw Errors.Unsupported("custom message formats or resumed deliveries");
+                if (delivery.Transfer.TransactionId is not null && (delivery.Transaction is null || this is not PublishLink))
+                    throw TransactionIds.Unknown();
                 var (sections, body) = MessageSections.Split(await delivery.JoinAsync());
-                await ProcessAsync(delivery.Transfer, sections, body);
+                await ProcessAsync(delivery, sections, body);
+                delivery.EndSend(failure: null);
             }
             catch (AmqpException e)
             {
+                delivery.EndSend(e.Message);
                 Reject(delivery.Transfer, e);
             }
             catch (Exception e)

@@ -126,6 +126,8 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
         return Address is null ? null : Addresses.Parse(Address, attach.Node.IsTopic);
     }
 
+    protected virtual void WriteOwnTerminus(ValueWriter fields) => Node.WriteTo(fields, Address);
+
     protected void WriteFlow(bool drains = false)
     {
         var flow = session.BeginFlow();
@@ -183,8 +185,10 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
     private void CheckTerminus()
     {
         var terminus = attach.Node.Value;
-        if (attach.Resumes || terminus.Descriptor == Descriptor.Coordinator)
-            throw Errors.Unsupported(attach.Resumes ? "link resumption" : "transactions over AMQP 1.0");
+        if (attach.Resumes)
+            throw Errors.Unsupported("link resumption");
+        if (this is CoordinatorLink)
+            return;
         if (terminus.IsNull && attach.IsReceiver)
             return;
         if (!terminus.IsList || terminus.Descriptor != (attach.IsReceiver ? Descriptor.Source : Descriptor.Target))
@@ -196,7 +200,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
     private void WriteTerminus(ValueWriter fields, Terminus terminus, bool isOwn)
     {
         if (isOwn && IsAttached)
-            Node.WriteTo(fields, Address);
+            WriteOwnTerminus(fields);
         else
             fields.Value(isOwn ? default : terminus.Value);
     }

@@ -11,7 +11,7 @@ internal sealed class RequestLink(Session session, Attach attach) : IncomingLink
 
     protected override int Window => 8;
 
-    protected override async ValueTask ProcessAsync(Transfer transfer, MessageSections sections, ReadOnlyMemory<byte> body)
+    protected override async ValueTask ProcessAsync(IncomingDelivery delivery, MessageSections sections, ReadOnlyMemory<byte> body)
     {
         if (body.Length > RequestBytesMax)
             throw AmqpException.Precondition($"a management request may have at most {RequestBytesMax} bytes");
@@ -19,7 +19,7 @@ internal sealed class RequestLink(Session session, Attach attach) : IncomingLink
             ?? throw AmqpException.Precondition(
                 $"a management request requires a receiver of the same link name from {Addresses.Management}"
             );
-        if (transfer is { IsSettled: false, DeliveryId: { } id })
+        if (delivery.Transfer is { IsSettled: false, DeliveryId: { } id })
             WriteOutcome(id, id, Descriptor.Accepted);
         await Connection.GuardAsync(async () =>
         {

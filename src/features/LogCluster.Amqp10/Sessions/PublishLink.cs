@@ -54,12 +54,23 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
             await _publisher.OpenAsync(target);
     }
 
-    protected override async ValueTask ProcessAsync(Transfer transfer, MessageSections sections, ReadOnlyMemory<byte> body)
+    protected override async ValueTask ProcessAsync(IncomingDelivery delivery, MessageSections sections, ReadOnlyMemory<byte> body)
     {
         var address = _target ?? AddressOf(sections);
+
+        // A reply to a client that has left must not roll back the work on its request.
+        if (delivery.Transaction is not null && _publisher.HasVanished(address))
+        {
+            WriteProvisionalOutcome(delivery.Transfer, Descriptor.Accepted);
+            return;
+        }
+
         await _publisher.ReserveAsync(address, new(sections.Bytes), body.Length);
-        var isRouted = _publisher.Publish(address, new(sections.Bytes), body);
-        _unconfirmed.Enqueue((transfer, isRouted));
+        var isRouted = _publisher.Publish(address, new(sections.Bytes), body, delivery.Transaction);
+        if (delivery.Transaction is null)
+            _unconfirmed.Enqueue((delivery.Transfer, isRouted));
+        else
+            WriteProvisionalOutcome(delivery.Transfer, isRouted ? Descriptor.Accepted : Descriptor.Released);
         if (!isRouted && _target is { Kind: not AddressKind.Exchange })
             Fail(Errors.Deleted(Address));
     }
@@ -71,6 +82,17 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
     {
         await base.CloseAsync();
         await _publisher.CloseAsync(IsOrderly);
+    }
+
+    /// <summary>Reports the outcome that a delivery has if its transaction commits (section 4.4.1).</summary>
+    private void WriteProvisionalOutcome(Transfer transfer, Descriptor outcome)
+    {
+        if (transfer is not { IsSettled: false, DeliveryId: { } id, TransactionId: { } transactionId })
+            return;
+        var disposition = Session.Frame(Descriptor.Disposition);
+        var state = disposition.Fields.Flag(true).Number(id).Null().Flag(true).List(Descriptor.TransactionalState);
+        state.TransactionId(transactionId).List(outcome).End().End();
+        disposition.End();
     }
 
     private static LinkAddress AddressOf(MessageSections message)

@@ -43,6 +43,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
     /// <summary>Completes when the user's channel limit admits the session, or fails with the reason.</summary>
     public Task Admitted { get; } = connection.AdmitChannelAsync();
 
+    public required OpenTransactions Transactions { get; init; }
+
     public NumberPool Handles { get; } = new();
 
     public TransferSender Transfers => field ??= new(this, begin.IncomingWindow);
@@ -102,6 +104,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
     public void Receive(uint handle, IncomingDelivery? delivery)
     {
         _nextIncomingId++;
+        if (delivery?.Transfer is { TransactionId: { } transactionId, IsAborted: false })
+            delivery.Enlist(Transactions.Find(transactionId));
         if (IsEnding || _byHandle.GetValueOrDefault(handle) is not IncomingLink link)
         {
             delivery?.Dispose();
@@ -137,7 +141,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         {
             link.Flush();
             sinceMs = Math.Min(sinceMs, link.WaitingSinceMs);
-            if (!link.HasWork || link.IsClosed)
+            if (!link.HasWork || link is { IsClosed: true, Endpoint: not LinkConsumer { IsRetained: true } })
                 _touched.Remove(link);
         }
 
@@ -202,6 +206,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
             case Descriptor.Attach:
                 OnAttach(Attach.Read(performative));
                 break;
+            case Descriptor.Flow when !performative[10]["txn-id"].IsNull:
+                throw Errors.Unsupported("transactional acquisition; settle the deliveries in the transaction instead");
             case Descriptor.Flow:
                 OnFlow(Flow.Read(performative));
                 break;
@@ -230,6 +236,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
             (true, Addresses.Management) => new ResponseLink(this, attach),
             (false, Addresses.Management) => new RequestLink(this, attach),
             (true, _) => new ConsumeLink(this, attach),
+            (false, _) when attach.Target.Value.Descriptor == Descriptor.Coordinator => new CoordinatorLink(this, attach),
             (false, _) => new PublishLink(this, attach),
         };
         _byHandle.Add(attach.Handle, link);
@@ -257,13 +264,23 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         // The broker settles what it receives first, so a sender's disposition has no effect.
         if (!disposition.IsReceiver)
             return;
+        var state = disposition.State;
+        var transaction = TransactionIds.OfState(state) is { } id ? Transactions.Find(id) ?? throw TransactionIds.Unknown() : null;
+        disposition = transaction is null ? disposition : disposition with { State = state[1] };
         if (disposition.State.Descriptor > Descriptor.Modified)
-            throw Errors.Unsupported("transactional dispositions");
+            throw Errors.InvalidField("a disposition has an invalid delivery state");
         var isFinal = disposition.IsSettled || UnsettledTransfers.IsOutcome(disposition.State);
-        if (!isFinal || !Unsettled.Settle(disposition) || disposition.IsSettled)
+        if (!isFinal)
+            return;
+        var hasSettled = Unsettled.Settle(disposition, transaction);
+        if (!hasSettled || disposition.IsSettled)
             return;
         var response = Frame(Descriptor.Disposition);
-        response.Fields.Flag(false).Number(disposition.First).Number(disposition.Last).Flag(true).List(disposition.State.Descriptor).End();
+        var fields = response.Fields.Flag(false).Number(disposition.First).Number(disposition.Last).Flag(true);
+        if (transaction is null)
+            fields.List(state.Descriptor).End();
+        else
+            fields.List(state.Descriptor).Value(state[0]).List(disposition.State.Descriptor).End().End();
         response.End();
     }
 

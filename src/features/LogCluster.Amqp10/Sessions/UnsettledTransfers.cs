@@ -1,5 +1,6 @@
 using LogCluster.Amqp10.Wire;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp10.Sessions;
 
@@ -8,12 +9,15 @@ internal sealed class UnsettledTransfers
 {
     private readonly Dictionary<uint, (ConsumeLink Link, ulong Tag)> _byId = [];
 
+    /// <summary>Whether a link has closed with unsettled deliveries.</summary>
+    private bool _hasRequeued;
+
     public static bool IsOutcome(TypedValue state) => state.Descriptor is >= Descriptor.Accepted and <= Descriptor.Modified;
 
     public void Add(uint id, ConsumeLink link, ulong tag) => _byId[id] = (link, tag);
 
     /// <summary>Applies a disposition, and returns whether it settled a delivery. Unknown ids are ignored.</summary>
-    public bool Settle(Disposition disposition)
+    public bool Settle(Disposition disposition, ClientTransaction? transaction)
     {
         var (count, distance) = (_byId.Count, disposition.Last - disposition.First);
         if (distance > int.MaxValue)
@@ -21,14 +25,17 @@ internal sealed class UnsettledTransfers
         if (distance <= count)
         {
             for (var i = 0u; i <= distance; i++)
-                Settle(disposition.First + i, disposition.State);
+                Settle(disposition.First + i, disposition.State, transaction);
         }
         else
         {
             foreach (var i in DistancesFrom(disposition.First, distance))
-                Settle(disposition.First + i, disposition.State);
+                Settle(disposition.First + i, disposition.State, transaction);
         }
 
+        // A missing delivery may have been requeued, so the sends that result from it must not commit.
+        if (_hasRequeued && count - _byId.Count <= distance)
+            transaction?.Fail("it acknowledges a message whose link was closed");
         return _byId.Count < count;
     }
 
@@ -37,16 +44,16 @@ internal sealed class UnsettledTransfers
         if (link.Endpoint.UnsettledCount == 0)
             return;
         foreach (var (id, _) in _byId.Where(entry => entry.Value.Link == link))
-            _byId.Remove(id);
+            _hasRequeued |= _byId.Remove(id);
         _byId.TrimExcess();
     }
 
     private List<uint> DistancesFrom(uint first, uint distanceMax) =>
         [.. _byId.Keys.Select(id => id - first).Where(distance => distance <= distanceMax).Order()];
 
-    private void Settle(uint id, TypedValue state)
+    private void Settle(uint id, TypedValue state, ClientTransaction? transaction)
     {
         if (_byId.Remove(id, out var delivery))
-            delivery.Link.Settle(delivery.Tag, state);
+            delivery.Link.Settle(delivery.Tag, state, transaction);
     }
 }

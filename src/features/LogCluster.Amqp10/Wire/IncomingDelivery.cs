@@ -1,5 +1,6 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp10.Wire;
 
@@ -42,6 +43,18 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
 
     public bool IsTooLarge => SizeBytes > BytesMax;
 
+    /// <summary>The transaction whose commit waits until this delivery is processed.</summary>
+    public ClientTransaction? Transaction { get; private set; }
+
+    public void Enlist(ClientTransaction? transaction) => (Transaction = transaction)?.BeginSend();
+
+    /// <inheritdoc cref="ClientTransaction.EndSend"/>
+    public void EndSend(string? failure)
+    {
+        Transaction?.EndSend(failure);
+        Transaction = null;
+    }
+
     /// <summary>Returns the memory that must be admitted before a frame is added; 0 if the frame fits the last buffer.</summary>
     /// <param name="mayReserve">Whether the delivery may hold memory for its whole announced size.</param>
     public int MemoryBytesFor(Transfer transfer, ReadOnlyMemory<byte> payload, bool mayReserve)
@@ -59,7 +72,12 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
     /// <summary>Adds a frame, and takes over the memory that was admitted according to <see cref="MemoryBytesFor"/>.</summary>
     public void Add(Transfer transfer, ReadOnlySpan<byte> payload, int admittedBytes)
     {
-        Transfer = Transfer with { IsSettled = Transfer.IsSettled || transfer.IsSettled, IsAborted = transfer.IsAborted };
+        Transfer = Transfer with
+        {
+            IsSettled = Transfer.IsSettled || transfer.IsSettled,
+            IsAborted = transfer.IsAborted,
+            TransactionId = Transfer.TransactionId ?? transfer.TransactionId,
+        };
         (SizeBytes, MemoryBytes) = (SizeBytes + payload.Length, MemoryBytes + admittedBytes);
         if (admittedBytes > 0)
         {
@@ -103,6 +121,7 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
 
     public void Dispose()
     {
+        EndSend("the link of a message was closed before it accepted the message");
         _buffers.ForEach(static buffer => BodyPool.Release(buffer));
         _buffers.Clear();
         _free = default;

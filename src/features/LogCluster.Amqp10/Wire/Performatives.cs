@@ -117,6 +117,8 @@ internal readonly record struct Terminus(TypedValue Value)
 
     public TypedValue DefaultOutcome => Value[8];
 
+    public TypedValue Outcomes => Value[9];
+
     public bool IsTopic => Has("topic") || Has("temporary-topic");
 
     public bool Has(string capability) => Value[Value.Descriptor == Descriptor.Source ? 10 : 6].Contains(capability);
@@ -154,7 +156,7 @@ internal readonly record struct Flow(
 }
 
 /// <summary>The fields of transfer (section 2.7.5) that the broker uses. Only a delivery's first frame needs an id.</summary>
-/// <param name="HasState">Whether the transfer resumes a delivery or belongs to a transaction.</param>
+/// <param name="HasState">Whether the transfer resumes a delivery or has an unknown state.</param>
 internal readonly record struct Transfer(
     uint Handle,
     uint? DeliveryId,
@@ -165,12 +167,25 @@ internal readonly record struct Transfer(
     bool IsAborted
 )
 {
+    public long? TransactionId { get; init; }
+
     public static Transfer Read(TypedValue performative)
     {
         var fields = new FieldList(performative);
         var (handle, id, _, format) = (fields.Number(), fields.OptionalNumber(), fields.Value(), fields.OptionalNumber());
         var (isSettled, hasMore, _, state, resumes) = (fields.Flag(), fields.Flag(), fields.Value(), fields.Value(), fields.Flag());
-        return new(handle, id, format ?? 0, isSettled, hasMore, resumes || state.Descriptor > Descriptor.Modified, fields.Flag());
+        return new(
+            handle,
+            id,
+            format ?? 0,
+            isSettled,
+            hasMore,
+            resumes || state.Descriptor is > Descriptor.Modified and not Descriptor.TransactionalState,
+            fields.Flag()
+        )
+        {
+            TransactionId = TransactionIds.OfState(state),
+        };
     }
 }
 

@@ -20,6 +20,7 @@ namespace LogCluster.Backup.Rounds;
 /// Commits are paused while the committed offsets and the ends are read, after the markers of earlier commits. So a transaction is entirely
 /// inside the restore point or entirely outside. Brokers of 0.10.0 cannot pause, so this requires a finalized cluster.
 /// To keep the pause short, all offsets are read before it, and only the groups that transactions have changed are read again.
+/// Queue states are read again only if AMQP transactions are in use.
 /// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
 /// </summary>
 internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, CommitPause pause, RestorePoint previous, long timeMs)
@@ -41,8 +42,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         var stuck = ByTopic(await AwaitMarkersAsync(first));
         FollowTopics(first);
         await MarkAsync(first, RpcCalls.CaptureStateOffsets);
-        await ReadSharesAsync(first);
-        _point.Definitions = (await Definitions.ReadAsync(node)).Encode();
+        await ReadQueuesAsync(first);
 
         var (second, unmarked) = (first, stuck);
         var pauses = node.IsFinalized && node.Failpoints.PausesCommits;
@@ -50,7 +50,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         if (pauses)
             unmarked = ByTopic(await pause.RunAsync(first, [.. stuck.Select(topic => topic.Key)], CaptureAsync));
         else
-            await CaptureAsync();
+            await CaptureAsync(hasQueueCommits: false);
         var reread = _point.Positions.Select(one => one.Group).ToHashSet(StringComparer.Ordinal);
         _point.Positions.AddRange(unpaused.Positions.Where(one => !reread.Contains(one.Group)));
         // A schema is registered before its first record, so its mark must come after those of the records.
@@ -58,7 +58,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         var last = await node.FetchImageAsync();
         if (last.FindTopic(RegistryCall.Topic)?.Id != second.FindTopic(RegistryCall.Topic)?.Id)
             throw new IOException($"{RegistryCall.Topic} has just been created");
-        if (last.FindTopic(SystemTopic.Transactions.Name) is not null && (IsNew(SystemTopic.Transactions) || IsNew(SystemTopic.Offsets)))
+        if (last.FindTopic(SystemTopic.Transactions.Name) is not null && Array.Exists(Coordinators, IsNew))
             throw new IOException("a coordinator topic has just been created");
         if (!node.Failpoints.ReadsProgressFirst)
         {
@@ -81,8 +81,10 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
 
         bool IsNew(SystemTopic kind) => first.FindTopic(kind.Name)?.Id != last.FindTopic(kind.Name)?.Id;
 
-        async Task CaptureAsync()
+        async Task CaptureAsync(bool hasQueueCommits)
         {
+            if (hasQueueCommits)
+                await ReadQueuesAsync(first);
             _point.Positions = pauses
                 ? (await steps.ReadGroupOffsetsAsync(first, unpaused)).Positions
                 : await steps.ReadGroupOffsetsAsync(first);
@@ -120,6 +122,13 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         asked is not null
         && image.FindTopic(asked.Id) is { } now
         && asked.Partitions.Any(one => one.Value.LeaderEpoch != now.Partitions[one.Key].LeaderEpoch);
+
+    /// <summary>Reads the definitions last, so that they include the target queue of every message that has left its source.</summary>
+    private async Task ReadQueuesAsync(MetadataImage image)
+    {
+        await ReadSharesAsync(image);
+        _point.Definitions = (await Definitions.ReadAsync(node)).Encode();
+    }
 
     private async Task ReadSharesAsync(MetadataImage image) =>
         _point.Shares = [

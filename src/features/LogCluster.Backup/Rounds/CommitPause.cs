@@ -17,7 +17,8 @@ internal sealed class CommitPause(BackupContext node, StepSender steps)
     /// Runs an action while no transaction commits, and returns the topics that lack the marker of an earlier commit. Throws
     /// <see cref="IOException"/> if a transaction has committed nevertheless, because a lease expired.
     /// </summary>
-    public async Task<AwaitMarkersResponse[]> RunAsync(MetadataImage image, List<string> stuckTopics, Func<Task> capture)
+    /// <param name="capture">Receives whether AMQP transactions may have changed queue states.</param>
+    public async Task<AwaitMarkersResponse[]> RunAsync(MetadataImage image, List<string> stuckTopics, Func<bool, Task> capture)
     {
         var (topic, id, startMs) = (image.FindTopic(SystemTopic.Transactions.Name), node.NewId(), node.Time.MonotonicMs());
         AwaitMarkersResponse[] unmarked;
@@ -31,7 +32,7 @@ internal sealed class CommitPause(BackupContext node, StepSender steps)
                     Shards = node.Failpoints.WaitsForMarkers ? shards : [],
                     StuckTopics = stuckTopics,
                 });
-            await capture();
+            await capture(Array.Exists(unmarked, broker => broker.HasQueueCommits));
         }
         finally
         {

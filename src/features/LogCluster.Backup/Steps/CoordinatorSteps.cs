@@ -1,6 +1,7 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Coordinators.ShareStates;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Metadata.Controllers;
 using LogCluster.StateMachines;
 using static LogCluster.Protocol.RestorePoint;
@@ -71,7 +72,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
         node.Transactions.Commits.Pause(request.LeaseId, request.DurationMs);
         var timeout = TimeSpan.FromMilliseconds(request.DurationMs / 2);
         var shards = await request.Shards.Select(shard => AwaitMarkersAsync(shard, timeout, request.StuckTopics)).InOrderAsync();
-        return new() { Topics = [.. shards.SelectMany(shard => shard.Topics)] };
+        return new() { Topics = [.. shards.SelectMany(shard => shard.Topics)], HasQueueCommits = node.Transactions.HasQueueCommits };
     }
 
     /// <summary>Returns the committed offsets in several partitions of <c>__consumer_offsets</c>.</summary>
@@ -85,7 +86,10 @@ internal sealed class CoordinatorSteps(BackupContext node)
     {
         var startedAt = node.Time.GetTimestamp();
         var missing = await ListAsync();
-        while (missing.Exists(one => !stuckTopics.Contains(one.Partition.Topic)) && node.Time.GetElapsedTime(startedAt) < timeout)
+        while (
+            missing.Exists(one => !stuckTopics.Contains(QueueParticipants.TopicOf(one.Partition)))
+            && node.Time.GetElapsedTime(startedAt) < timeout
+        )
         {
             await Task.Delay(MarkerPause, node.Time, CancellationToken.None);
             missing = [.. missing.Intersect(await ListAsync())];
@@ -93,7 +97,7 @@ internal sealed class CoordinatorSteps(BackupContext node)
 
         var topics = missing.ConvertAll(one => new AwaitMarkersResponse.UnmarkedTopic
         {
-            Name = one.Partition.Topic,
+            Name = QueueParticipants.TopicOf(one.Partition),
             Problem = $"{one.Partition} lacks the marker of a committed transaction",
         });
         return new() { Topics = topics };
@@ -156,6 +160,10 @@ internal sealed class CoordinatorSteps(BackupContext node)
         var declared = VersionPrefix.Decode<DeclaredNotes>(saved.Declared);
         declared?.Outboxes.Clear();
         declared?.Tails.Clear();
+
+        // A restore aborts open transactions, and the restored cluster may reuse their producer ids.
+        declared?.Prepared.Clear();
+        declared?.RecentCommits.Clear();
         return new()
         {
             Serial = saved.Serial,

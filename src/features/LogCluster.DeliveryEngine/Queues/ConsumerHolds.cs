@@ -12,7 +12,10 @@ public sealed class ConsumerHolds
     private readonly DeliveryWindow _window;
     private readonly QueueFailpoints _failpoints;
 
-    internal ConsumerHolds(DeliveryWindow window, QueueFailpoints failpoints) => (_window, _failpoints) = (window, failpoints);
+    internal ConsumerHolds(DeliveryWindow window, QueueFailpoints failpoints) =>
+        (_window, _failpoints, Prepared) = (window, failpoints, new(window));
+
+    public PreparedSettlements Prepared { get; }
 
     /// <summary>The number of records that consumers hold.</summary>
     public int UnackedCount { get; private set; }
@@ -85,7 +88,7 @@ public sealed class ConsumerHolds
 
     /// <summary>
     /// Applies the statuses of a holder. Only the holder of a record puts it back. But any verdict that ends a record counts, even a late
-    /// one, since the work is done. A repeated verdict changes nothing.
+    /// one, since the work is done. A repeated verdict changes nothing. Only its transaction settles a prepared record.
     /// </summary>
     /// <returns>How many records that somebody held were accepted.</returns>
     public int Settle(ConsumerHolder holder, IEnumerable<(long Offset, Settlement Outcome)> verdicts)
@@ -95,6 +98,8 @@ public sealed class ConsumerHolds
         {
             var goesBack = outcome.IsRequeue() || outcome == Settlement.Unseen;
             if ((goesBack && !holder.Offsets.Contains(offset)) || _window.Open(offset) is not { State: not RecordState.Archiving } record)
+                continue;
+            if (record.Holder is TransactionHolder && record.Holder != holder)
                 continue;
             acceptedCount += outcome == Settlement.Accepted && record.Holder is not null ? 1 : 0;
             IsWaiting &= !goesBack;

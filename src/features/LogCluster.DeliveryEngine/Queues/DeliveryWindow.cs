@@ -95,6 +95,7 @@ public sealed class DeliveryWindow
         Consumers = new(this, failpoints);
         Cursors = new(this, _backlog);
         Cursors.Restore(declared, logEndOffset);
+        Consumers.Prepared.Restore(declared, logEndOffset ?? 0);
         Dead.TotalCount = stored.Notes?.Dead ?? 0;
         foreach (var annotated in declared.Annotations.Where(one => one.Offset < logEndOffset))
             Annotations[annotated.Offset] = annotated.Map.ToArray();
@@ -180,7 +181,8 @@ public sealed class DeliveryWindow
 
     public bool HasEarlyRecords => _early.Count > 0;
 
-    public bool HasChanges => _backlog.HasChanges || Dead.HasChanges || Annotations.HasChanges || Marks?.HasChanges == true;
+    public bool HasChanges =>
+        _backlog.HasChanges || Dead.HasChanges || Annotations.HasChanges || Consumers.Prepared.HasChanges || Marks?.HasChanges == true;
 
     /// <summary>When the next lock or backoff ends.</summary>
     public long NextDueMs => Math.Min(Members.NextEndMs, _backingOff.TryPeek(out _, out var dueMs) ? dueMs : long.MaxValue);
@@ -409,10 +411,13 @@ public sealed class DeliveryWindow
         var declared = new DeclaredNotes();
         _backlog.Describe(declared, _open);
         Cursors.Describe(declared, _early.Values);
+        Consumers.Prepared.Describe(declared);
         Annotations.Describe(declared, offset => _byOffset.ContainsKey(offset) || _backlog.Contains(offset));
         // The next leader finds other deaths again by itself, or has them in the ranges.
         Dead.Describe(declared, record => Settings.HasRouter ? record.Reason == DeathReason.Rejected : _backlog is PriorityBacklog);
-        notes.Declared = declared is { Letters: [], Cursors: [], Tails: [], Annotations: [] } ? [] : VersionPrefix.Encode(declared);
+        notes.Declared = declared is { Letters: [], Cursors: [], Tails: [], Annotations: [], Prepared: [], RecentCommits: [] }
+            ? []
+            : VersionPrefix.Encode(declared);
         return _backlog.TakeChanges(StartOffset);
     }
 

@@ -65,6 +65,8 @@ internal sealed class Attachment : ILinkReceiver
 
     public Uuid Id => _id;
 
+    public int Partition => _partition;
+
     /// <summary>The queue's current options. A change of its owner replaces the object that <see cref="Queue"/> refers to.</summary>
     public QueueOptions Options
     {

@@ -84,6 +84,9 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>Whether work is waiting for a leader, a deadline or output buffer space.</summary>
     public bool HasWork => _touched.Count > 0 || _needCredit.Count > 0 || DueMs != long.MaxValue;
 
+    /// <summary>The rest of <see cref="CloseAfterTransactionsAsync"/>. The owner must continue to flush until it completes.</summary>
+    public Task DeferredClose { get; private set; } = Task.CompletedTask;
+
     public IEnumerable<ChannelConsumer> All => _byTag.Values;
 
     /// <summary>The prefetch count for new consumers.</summary>
@@ -216,20 +219,45 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>Cancels all consumers, requeues all unacknowledged messages, and waits until that is stored.</summary>
     public async Task CloseAsync(Settlement requeue = Settlement.Requeued)
     {
-        _byTag.Values.ToList().ForEach(Remove);
-        Unsettled.All.ToList().ForEach(delivery => Settle(delivery, requeue));
-        var attachments = _attachments.Values.SelectMany(ofQueue => ofQueue).ToList();
-        attachments.ForEach(attachment => attachment.Leave());
-        _partitionCheckAtMs = long.MaxValue;
+        var attachments = Leave(Unsettled.All, requeue);
         try
         {
-            await session.Waits.UntilCleanAsync(() => attachments.TrueForAll(attachment => attachment.IsStored), "the leader of a queue");
+            await WaitUntilStoredAsync(attachments);
         }
         finally
         {
             attachments.ForEach(attachment => OnDeleted(attachment.Queue));
         }
     }
+
+    /// <summary>Closes the channel, but holds the messages of open transactions until those end or a consumer timeout expires.</summary>
+    public Task CloseAfterTransactionsAsync()
+    {
+        if (Unsettled.All.All(delivery => delivery.Pending is null))
+            return CloseAsync(Settlement.Returned);
+        var attachments = Leave(Unsettled.All.Where(delivery => delivery.Pending is null), Settlement.Returned);
+        DeferredClose = CloseLaterAsync(Unsettled.All.Min(delivery => delivery.TimeoutAtMs));
+        return WaitUntilStoredAsync(attachments);
+
+        async Task CloseLaterAsync(long timeoutAtMs)
+        {
+            await session.Waits.ForeverAsync(() => Unsettled.PushedCount == 0 || Node.MonotonicMs >= timeoutAtMs);
+            await CloseAsync();
+        }
+    }
+
+    private List<Attachment> Leave(IEnumerable<UnsettledDelivery> requeued, Settlement requeue)
+    {
+        _byTag.Values.ToList().ForEach(Remove);
+        requeued.ToList().ForEach(delivery => Settle(delivery, requeue));
+        var attachments = _attachments.Values.SelectMany(ofQueue => ofQueue).ToList();
+        attachments.ForEach(attachment => attachment.Leave());
+        _partitionCheckAtMs = long.MaxValue;
+        return attachments;
+    }
+
+    private Task WaitUntilStoredAsync(List<Attachment> attachments) =>
+        session.Waits.UntilCleanAsync(() => attachments.TrueForAll(attachment => attachment.IsStored), "the leader of a queue");
 
     /// <summary>Forwards the deliveries that the prefetch allows, and sends new credit and settlements to the leaders.</summary>
     public void Flush()

@@ -53,13 +53,20 @@ internal sealed class ChannelPublisher
 
     /// <summary>Routes and publishes a message, or buffers it in a transaction. Takes ownership of its memory unless it throws.</summary>
     /// <param name="replyAddress">The channel's direct reply-to address, if any.</param>
-    public void Publish(in PublishRequest request, string? replyAddress)
+    /// <param name="transaction">The atomic transaction that buffers the message, which is then never confirmed.</param>
+    public void Publish(in PublishRequest request, string? replyAddress, ClientTransaction? transaction = null)
     {
         var routed = Route(request, replyAddress);
         if (request.IsDelayed)
             Delay(routed, request.Message.Bytes.Length);
         var bytes = request.Message.MemoryBytes;
-        if (IsTransactional)
+        if (transaction is not null)
+        {
+            AttachBody(routed, request.Message);
+            Enlist(routed, transaction);
+            _session.InboundLimiter.Drop(request.Message);
+        }
+        else if (IsTransactional)
         {
             bytes += routed.Queues.Count * sizeof(long);
             if (_transactionMemory.Bytes + bytes > _transactionMemory.Budget.FreeBytes)
@@ -279,6 +286,20 @@ internal sealed class ChannelPublisher
             return;
         var items = header.Items ?? throw AmqpException.Precondition($"invalid message: the header {name} must be an array");
         _keys.AddRange([.. items.Select(item => item.Text).OfType<string>().Except(_keys, StringComparer.Ordinal)]);
+    }
+
+    private void Enlist(Routed routed, ClientTransaction transaction)
+    {
+        if (routed is { Queues: [], Replies: null })
+        {
+            Node.Metrics?.Unroutable.Add(1);
+            if (routed.IsMandatory)
+                _channel.Return(routed.Message);
+            if (routed.IsMandatory || routed.IsDenied)
+                transaction.Fail("a message was unroutable: its queue was deleted, no binding matches, or its binding lacks a permission");
+        }
+
+        transaction.Add(new(routed.Message, routed.Exchange, routed.Queues, routed.Replies));
     }
 
     private void Send(Routed routed, (MemoryBudget, int) memory, int inboundBytes)

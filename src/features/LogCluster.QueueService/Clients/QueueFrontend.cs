@@ -6,6 +6,7 @@ using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.QueueService.Transactions;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -22,6 +23,8 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     /// <summary>Serializes the decisions of <see cref="SessionAdmission"/>.</summary>
     public Lock AdmissionLock { get; } = new();
+
+    public Committer Committer { get; } = new(Topology, Links, Node);
 
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
 }

@@ -19,6 +19,8 @@ internal sealed class UnsettledDeliveries
 
     public IEnumerable<UnsettledDelivery> Of(Attachment attachment) => _inOrder.Where(delivery => delivery.Attachment == attachment);
 
+    public bool Contains(UnsettledDelivery delivery) => _byTag.ContainsKey(delivery.Tag);
+
     public void Add(UnsettledDelivery delivery)
     {
         _byTag.Add(delivery.Tag, _inOrder.AddLast(delivery));

@@ -25,6 +25,8 @@ internal sealed class AttachedChannel(Uuid id, NodeId node) : ConsumerHolder
     /// Returns whether to apply a settlement. A duplicate requeue is skipped, because its message may already be in flight again.
     /// </summary>
     public bool IsNew(QueueUpdate.SettledMessage settled) => settled.FirstSerial == 0 || settled.FirstSerial > Serial;
+
+    public static bool IsConsuming(Holder? holder) => holder is AttachedChannel { Consumers.Count: > 0 };
 }
 
 /// <summary>The leader-side state of a consumer. Credit and deliveries count from the start of its channel's epoch.</summary>

@@ -156,7 +156,13 @@ internal sealed class CursorConsumers
         return search.Cursor.Peek();
     }
 
-    private bool IsServed(QueueConsumer consumer) => consumer.State.Browses || (_turns.IsActive(consumer) && !_window.Settings.IsHeld);
+    private bool IsServed(QueueConsumer consumer) =>
+        consumer.State.Browses
+        || (
+            _turns.IsActive(consumer)
+            && !_window.Settings.IsHeld
+            && !_window.Consumers.Prepared.HasOrphanedGroup(AttachedChannel.IsConsuming)
+        );
 
     private bool IsExhausted(QueueSearch search)
     {

@@ -50,7 +50,7 @@ internal sealed class LeaderTable(
         // No change of the metadata would announce the death of a node that is fenced already.
         var isTaken = node.IsLive(message.From) && Open(queue, partition)?.TryPost(message) == true;
         if (!isTaken)
-            QueueLeader.Refuse(message, links);
+            links.Refuse(message);
     }
 
     /// <summary>Starts the leaders that are missing, because a queue expires and is trimmed without any client.</summary>

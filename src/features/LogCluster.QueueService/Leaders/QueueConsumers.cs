@@ -19,7 +19,7 @@ namespace LogCluster.QueueService.Leaders;
 /// lost in transit, and is requeued.
 /// </para>
 /// <para>
-/// Invariant: only an attached channel or its consumers hold messages.
+/// Invariant: only an attached channel, its consumers or a prepared transaction hold messages.
 /// </para>
 /// </summary>
 internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpContext node)
@@ -222,7 +222,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         WithCursors(cursors => facts.HasOnlyUnmatched = cursors.HasOnlyUnmatched);
         if (_turns.SingleActive is { } active)
             (facts.ActiveAttachment, facts.ActiveConsumer) = (active.Channel.Id, active.Id);
-        var reservedCount = _withReserved.Sum(consumer => consumer.Reserved!.Count);
+        var reservedCount =
+            _withReserved.Sum(consumer => consumer.Reserved!.Count) + store.Drive(window => window.Consumers.Prepared.Count);
         Invariant.Check(facts.Unacknowledged == reservedCount + _channels.Values.Sum(channel => channel.Unacknowledged.Count));
         return facts;
     }
@@ -405,6 +406,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         _graceEndsMs.Remove(channel);
         foreach (var consumer in channel.Consumers.Values)
             Remove(consumer);
+        channel.Consumers.Clear();
         var outcome = node.Failpoints.RequeuesForLostNodes ? Settlement.Requeued : Settlement.Accepted;
         Settle(channel, [.. channel.Unacknowledged.Order().Select(offset => (offset, outcome))]);
         Invariant.Check(channel.Unacknowledged.Count == 0);
@@ -527,7 +529,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     }
 
     /// <summary>Stores a consumer's annotations, unless they would take more than a quarter of the free queue memory.</summary>
-    private void Annotate(QueueUpdate.SettledMessage settled) =>
+    public void Annotate(QueueUpdate.SettledMessage settled) =>
         store.Drive(window =>
         {
             var fits = 4 * window.Annotations.SizeBytes < node.Budgets.Queues.ShareOf(window.Settings.Payer).FreeBytes;

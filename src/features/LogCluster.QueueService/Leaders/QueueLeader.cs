@@ -51,6 +51,7 @@ internal sealed class QueueLeader
     private readonly AmqpContext _node;
     private readonly DeadLetterRouter _router;
     private readonly QueueConsumers _consumers;
+    private readonly TransactionParticipant _transactions;
     private readonly Alarm _alarm;
     private readonly Mailbox<Command> _inbox = new();
 
@@ -77,6 +78,7 @@ internal sealed class QueueLeader
         (_node, _topology) = (services.Node, services.Topology);
         _router = new(queue, partition, store, services, Wake);
         _consumers = new(queue, store, _node);
+        _transactions = new(queue, partition, store, _consumers, links, _node);
         _alarm = new(_node.Time, Wake);
     }
 
@@ -91,24 +93,6 @@ internal sealed class QueueLeader
         _partition > 0 || _consumers.ConsumerCount > 0 || !_router.IsEmpty
             ? long.MaxValue
             : Math.Max(_deletionRetryAtMs, Math.Min(_autoDeleteAtMs, _usedMs + _expiresMs ?? long.MaxValue));
-
-    /// <summary>Rejects a request that no leader serves, so that its sender retries.</summary>
-    public static void Refuse(Incoming message, NodeLinks links)
-    {
-        LinkBodies.Release(message.Body);
-        if (message.Body is QueueUpdate update)
-            links.Send(
-                message.From,
-                new QueueReport
-                {
-                    Attachment = update.Attachment,
-                    Epoch = update.Epoch,
-                    IsLost = true,
-                }
-            );
-        else
-            links.Respond(message, message.Body is QueueAppend ? new QueueCounts { Messages = -1 } : null);
-    }
 
     public bool TryPost(Incoming message) => _inbox.TryPost(new Command.Receive(message));
 
@@ -142,6 +126,7 @@ internal sealed class QueueLeader
             var mayHaveConsumers = _store.Drive(window =>
             {
                 _router.Attach(window);
+                _transactions.Attach(window);
                 return !window.Settings.ForwardsAll;
             });
             if (_store.HadLeader && mayHaveConsumers)
@@ -169,13 +154,14 @@ internal sealed class QueueLeader
         // No write may describe the router after it has closed.
         Handover = _store.Close();
         _router.Close();
+        _transactions.Close();
         _consumers.Close();
         _consumers.SendReports(_links);
-        _pendingRequests.ForEach(request => Refuse(request, _links));
+        _pendingRequests.ForEach(request => _links.Refuse(request));
         foreach (var command in TakeAll())
         {
             if (command is Command.Receive(var message))
-                Refuse(message, _links);
+                _links.Refuse(message);
             (command as Command.Describe)?.Result.TrySetResult(null);
             (command as Command.Drain)?.IsStored.TrySetResult(false);
         }
@@ -267,6 +253,7 @@ internal sealed class QueueLeader
         _router.NotifyWaiters();
         StoreWhenDue();
         dueMs = Math.Min(Math.Min(dueMs, _consumers.NextDueMs()), Math.Min(_store.Maintain(), DeleteAtMs));
+        dueMs = Math.Min(dueMs, _transactions.Maintain());
         dueMs = _respondAtMs > _node.MonotonicMs && _pendingRequests.Count > 0 ? Math.Min(dueMs, _respondAtMs) : dueMs;
         var scanAtMs = _consumers.ScanDueMs;
         if (scanAtMs <= _node.MonotonicMs)
@@ -287,7 +274,7 @@ internal sealed class QueueLeader
         switch (command)
         {
             case Command.Receive(var message) when !IsOpen:
-                Refuse(message, _links);
+                _links.Refuse(message);
                 break;
             case Command.Receive(var message):
                 await ReceiveAsync(message);
@@ -324,6 +311,9 @@ internal sealed class QueueLeader
             case QueueAppend append:
                 _links.Respond(message, new QueueCounts { Messages = _store.Append(append.Contents) });
                 LinkBodies.Release(append);
+                break;
+            case ParticipantCall call:
+                _transactions.Receive(message, call);
                 break;
             case QueueHandover former:
                 _store.ApplyHandover(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
@@ -484,7 +474,7 @@ internal sealed class QueueLeader
     /// <summary>Reads or settles one message, even if a consumer holds it. Returns null if the sender should retry.</summary>
     private async Task<QueueSkip?> SkipAsync(QueueSkip skip)
     {
-        if (!_store.Drive(window => window.IsPending(skip.Offset)))
+        if (!_store.Drive(window => window.IsPending(skip.Offset) && !window.Consumers.Prepared.Contains(skip.Offset)))
             return new();
         if (skip.Outcome >= 0)
         {

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.QueueService.Links;
 
 /// <summary>
-/// Manages the pooled bodies in reports, appends and direct replies. Such a link message owns their leases. Sending transfers it to the
-/// receiver, which must call <see cref="Release"/>.
+/// Manages the pooled bodies in reports, appends, staged messages and direct replies. Such a link message owns their leases. Sending
+/// transfers it to the receiver, which must call <see cref="Release"/>.
 /// </summary>
 internal static class LinkBodies
 {
@@ -15,6 +15,7 @@ internal static class LinkBodies
     {
         (message as QueueReport)?.Deliveries.ForEach(static delivery => BodyPool.Release(delivery.Content));
         (message as QueueAppend)?.Contents.ForEach(BodyPool.Release);
+        (message as ParticipantCall)?.Contents.ForEach(BodyPool.Release);
         if (message is DirectReply reply)
             BodyPool.Release(reply.Content);
     }

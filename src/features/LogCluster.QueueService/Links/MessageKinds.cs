@@ -35,6 +35,9 @@ internal static class MessageKinds
         Kind<QueueHandover>(),
         Kind<QueueRollCall>(),
         Kind<QueueSkip>(),
+        Kind<CoordinatorCall>(),
+        Kind<ParticipantCall>(),
+        Kind<TransactionResponse>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

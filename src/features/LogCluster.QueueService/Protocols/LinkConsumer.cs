@@ -43,6 +43,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     /// <summary>Whether the consumer must be flushed in every turn.</summary>
     public bool HasWork => _consumers.HasWork || _replies is { HasWork: true };
 
+    /// <summary>Whether the link has closed, but must still be flushed because a transaction has its messages.</summary>
+    public bool IsRetained => !_consumers.DeferredClose.IsCompleted;
+
     public IEnumerable<SurveyResult.ConsumerFacts> Facts => _consumers.All.Select(consumer => consumer.Facts);
 
     bool IConsumerChannel.IsOutputFull => Credit == 0 || !_owner.IsOpen || _owner.IsCongested;
@@ -106,7 +109,8 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
 
     /// <summary>Settles a delivery.</summary>
     /// <param name="annotations">A validated map to merge into the annotations of its redeliveries and dead letters, or null.</param>
-    public void Settle(ulong tag, Settlement outcome, TypedValue annotations)
+    /// <param name="transaction">The transaction whose commit applies the outcome, or null.</param>
+    public void Settle(ulong tag, Settlement outcome, TypedValue annotations, ClientTransaction? transaction)
     {
         Touch();
         var delivery = _consumers.Unsettled.Select(tag, multiple: false)[0];
@@ -115,11 +119,18 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
             Session.Node.Metrics?.DroppedAnnotations.Add(1);
         var encoded = isDropped ? [] : ConsumerAnnotations.Encode(annotations);
         if (encoded.Length > ConsumerAnnotations.BytesMax)
+        {
+            transaction?.Fail("the annotations of an outcome are too large");
             _owner.Fail(
                 new(ReplyCode.ResourceError, $"the annotations of an outcome may have at most {ConsumerAnnotations.BytesMax} bytes")
             );
-        else
+            return;
+        }
+
+        if (transaction is null)
             _consumers.Settle(delivery, outcome, encoded);
+        else
+            transaction.Add(_consumers, delivery, outcome, encoded);
     }
 
     /// <inheritdoc cref="ChannelConsumers.Flush"/>
@@ -155,7 +166,7 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         // A close by the broker must flag messages as redelivered, but repeated restarts must not use up their delivery limit.
         foreach (var delivery in _consumers.Unsettled.All.Where(one => Session.IsForced && one.HasFailedBefore).ToList())
             _consumers.Settle(delivery, Settlement.Returned);
-        return _consumers.CloseAsync(isOrderly ? Settlement.Returned : Settlement.Requeued);
+        return isOrderly ? _consumers.CloseAfterTransactionsAsync() : _consumers.CloseAsync();
     }
 
     private static void CheckSelector(string selector)

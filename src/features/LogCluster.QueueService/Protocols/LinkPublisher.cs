@@ -76,9 +76,13 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         await Session.WaitForTopologyAsync();
     }
 
+    /// <summary>Returns whether an address names a temporary queue or topic that no longer exists.</summary>
+    public bool HasVanished(LinkAddress address) => Declarations.IsGenerated(address.Name) && Session.Topology.HasLease && !Exists(address);
+
     /// <summary>Publishes a message, which is confirmed later. Returns false if it is unroutable.</summary>
     /// <param name="body">Borrowed. If it is pooled, the bytes before it may be overwritten.</param>
-    public bool Publish(LinkAddress address, MessageProperties properties, ReadOnlyMemory<byte> body)
+    /// <param name="transaction">The transaction that buffers the message instead, or null.</param>
+    public bool Publish(LinkAddress address, MessageProperties properties, ReadOnlyMemory<byte> body, ClientTransaction? transaction)
     {
         var names = RouteOf(address);
         if (names != _route.Names)
@@ -92,7 +96,8 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
         {
             _publisher.Publish(
                 new(names.Exchange, names.Key, isMandatory, message, (ulong)body.Length) { IsDelayed = _isDelayed },
-                replyAddress: null
+                replyAddress: null,
+                transaction
             );
         }
         catch (AmqpException)
@@ -101,6 +106,8 @@ public sealed class LinkPublisher : LinkEndpoint, IPublisherChannel
             throw;
         }
 
+        if (transaction is not null)
+            return !_isReturned;
         _pendingSizes.Enqueue(message.MemoryBytes);
         _pendingBytes += message.MemoryBytes;
         return !_isReturned;

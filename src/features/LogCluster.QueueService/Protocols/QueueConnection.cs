@@ -68,6 +68,8 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
 
     public long MonotonicMs => Node.MonotonicMs;
 
+    public long WallClockMs => Node.Runtime.WallClockMs;
+
     SessionAdmission IOpenConnection.Admission => Session.Admission;
 
     internal ClientSession Session { get; }
@@ -134,6 +136,9 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
 
     /// <inheritdoc cref="SessionAdmission.OpenChannelAsync"/>
     public Task AdmitChannelAsync() => Session.Admission.OpenChannelAsync();
+
+    /// <summary>Opens a transaction. Throws <see cref="AmqpException"/> if the user has no memory for it.</summary>
+    public ClientTransaction BeginTransaction() => new(Session);
 
     public void ReleaseChannel() => Session.Admission.CloseChannel();
 

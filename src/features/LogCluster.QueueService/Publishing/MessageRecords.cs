@@ -34,6 +34,20 @@ internal static class MessageRecords
             batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
     }
 
+    /// <summary>Appends a message, and copies its body at once.</summary>
+    public static void AppendCopy(
+        RecordBatchBuilder batch,
+        AmqpMessage message,
+        AmqpQueue queue,
+        long wallClockMs,
+        List<RecordHeader> headers
+    )
+    {
+        headers.Clear();
+        AddHeaders(message, queue, wallClockMs, headers);
+        batch.Append(wallClockMs, KeyOf(message), message.Body.Span, headers);
+    }
+
     public static OutgoingRecord ToRecord(AmqpMessage message, AmqpQueue queue, long wallClockMs, List<RecordHeader> origin)
     {
         var headers = new List<RecordHeader>();

@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.Groups;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
@@ -63,6 +64,10 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     public required TopicService Topics { get; init; }
 
     public required CoordinatorTopic TopologyTopic { get; init; }
+
+    public required CoordinatorTopic TransactionTopic { get; init; }
+
+    public required TransactionCoordinator Transactions { get; init; }
 
     public required CoordinatorTopic OffsetsTopic { get; init; }
 

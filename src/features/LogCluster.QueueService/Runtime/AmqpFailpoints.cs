@@ -46,4 +46,28 @@ public record AmqpFailpoints
 
     /// <summary>Whether resent dead letters keep their sequence numbers, so that the target deduplicates them.</summary>
     public bool RepeatsDeadLettersIdempotently { get; init; } = true;
+
+    /// <summary>Whether the sends of a transaction stay invisible until it commits.</summary>
+    public bool ProducesTransactionally { get; init; } = true;
+
+    /// <summary>Whether a commit fails if another consumer has received one of its messages.</summary>
+    public bool FailsConflictingCommits { get; init; } = true;
+
+    /// <summary>Whether a new leader withholds the messages that its predecessor has prepared.</summary>
+    public bool InheritsPrepared { get; init; } = true;
+
+    /// <summary>Whether an abort requeues the prepared messages.</summary>
+    public bool RequeuesAborted { get; init; } = true;
+
+    /// <summary>Lets a test suspend a coordinated commit.</summary>
+    public Func<CommitPhase, Task> BeforeCommitPhase { get; init; } = _ => Task.CompletedTask;
+}
+
+/// <summary>The steps of a coordinated commit (decision 0037).</summary>
+public enum CommitPhase
+{
+    Begin,
+    Prepare,
+    Decide,
+    Complete,
 }

@@ -28,6 +28,13 @@ public sealed class AmqpMetrics(Meter meter)
     public Counter<long> Published { get; } =
         meter.CreateCounter<long>("logcluster.amqp.published", null, "Messages that AMQP clients published.");
 
+    public Counter<long> Transactions { get; } =
+        meter.CreateCounter<long>(
+            "logcluster.amqp.transactions",
+            null,
+            "AMQP 1.0 transactions that were not empty, by result: committed, rolled_back, failed or unknown."
+        );
+
     public Counter<long> Unroutable { get; } =
         meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that were unroutable.");
 

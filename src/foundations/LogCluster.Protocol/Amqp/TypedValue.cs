@@ -31,6 +31,9 @@ public readonly struct TypedValue
     /// <summary>The descriptor and the format code, as they were encoded.</summary>
     public ReadOnlySpan<byte> Constructor => Encoded.Span[..(_dataAt - SizeBytesOf(Code))];
 
+    /// <summary>A described value without its outermost descriptor.</summary>
+    public TypedValue Undescribed => Read(Encoded[(1 + Read(Encoded[1..]).Encoded.Length)..]);
+
     public bool IsNull => Code <= FormatCode.Null;
 
     public bool IsBinary => Code is FormatCode.Binary8 or FormatCode.Binary32;

@@ -20,6 +20,7 @@ public sealed class TransactionCoordinator : ICoordinator
     private readonly TimeProvider _time;
     private readonly CoordinatorShards<TransactionStateMachine> _shards;
     private readonly AsyncLock _patternLock = new();
+    private volatile bool _hasQueueCommits;
 
     public TransactionCoordinator(TransactionSettings settings, ITransactionContext context, IMarkerSender markers, TimeProvider time)
     {
@@ -30,6 +31,15 @@ public sealed class TransactionCoordinator : ICoordinator
 
     /// <summary>Lets a backup pause commits briefly.</summary>
     public CommitGate Commits { get; }
+
+    /// <summary>Whether this node has sent the outcome of an AMQP transaction since it started.</summary>
+    public bool HasQueueCommits => _hasQueueCommits;
+
+    /// <summary>
+    /// Sends an outcome to a partition of one of the <see cref="QueueParticipants"/>, and returns whether it is stored. Null until the
+    /// queue service has started.
+    /// </summary>
+    public Func<PendingMarkers, Uuid, int, Task<bool>>? SendToQueue { get; set; }
 
     public int PartitionCount
     {
@@ -43,13 +53,20 @@ public sealed class TransactionCoordinator : ICoordinator
     private StateMachineHost<TransactionStateMachine> Open(IReplicatedLog log)
     {
         var shard = log.TopicPartition.Partition;
-        var machine = new TransactionStateMachine(shard, log.LeaderEpoch, _settings, _context, pending => _markers.Send(pending, this));
+        var machine = new TransactionStateMachine(shard, log.LeaderEpoch, _settings, _context, SendMarkers);
         return new(log, machine, _time)
         {
             FailureReport = reason => _context.OnFailure(shard, reason),
             SkipsDamage = true,
             Failpoints = _settings.HostFailpoints,
         };
+    }
+
+    private void SendMarkers(PendingMarkers pending)
+    {
+        if (pending.Producer.TransactionalId.StartsWith(QueueParticipants.IdPrefix, StringComparison.Ordinal))
+            _hasQueueCommits = true;
+        _markers.Send(pending, this);
     }
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);
@@ -200,6 +217,10 @@ public sealed class TransactionCoordinator : ICoordinator
         // While this node has the shard, no other coordinator takes care of the transaction.
         return error == ErrorCode.NotCoordinator ? ErrorCode.CoordinatorNotAvailable : error;
     }
+
+    /// <summary>Waits briefly until all partitions have the outcome of the last transaction. Returns false if some may lack it.</summary>
+    public Task<bool> WaitForEndAsync(string transactionalId) =>
+        _shards.RunAsync(transactionalId, machine => machine.WaitForEnd(transactionalId), _ => false, _settings.EndTimeout);
 
     /// <summary>Describes each id, in the order of the request.</summary>
     public async Task<DescribeTransactionsResponse> DescribeAsync(DescribeTransactionsRequest request)

@@ -64,7 +64,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
     private async Task<ErrorCode> AppendAsync(Sender? sender, RoutedBatch batch)
     {
         var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, new(batch.Bytes)) { Deferred = batch.Deferred };
-        var call = new ProduceCall([produced], AllAcks, TransactionalId: null, ProduceVersion, batch.Bytes.Length)
+        var call = new ProduceCall([produced], AllAcks, batch.TransactionalId, ProduceVersion, batch.Bytes.Length)
         {
             LeavesHeadroom = batch.LeavesHeadroom,
             IsPipelined = batch.IsPipelined,
@@ -80,6 +80,7 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         batch.Deferred?.CopyIn();
         var request = new ProduceRequest
         {
+            TransactionalId = batch.TransactionalId,
             Acks = AllAcks,
             TimeoutMs = TimeoutMs,
             TopicData =
@@ -105,6 +106,9 @@ public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> B
 
     /// <inheritdoc cref="ProduceCall.IsPipelined"/>
     public bool IsPipelined { get; init; }
+
+    /// <summary>The transactional id of a transactional batch; otherwise null.</summary>
+    public string? TransactionalId { get; init; }
 
     /// <summary>The caller has just built the batch, so a leader in this process does not verify its checksum.</summary>
     public bool IsLocal { get; init; }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
@@ -60,7 +61,11 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
         var marked = ImmutableSortedSet<TopicPartition>.Empty;
         return router.RetryAsync(FirstPause, PauseMax, async () =>
         {
-            marked = marked.Union(await WriteAsync(pending, pending.Partitions.Except(marked)));
+            var unmarked = pending.Partitions.Except(marked).ToLookup(partition => QueueParticipants.QueueOf(partition) is not null);
+            var queues = unmarked[true].Select(queue => (Name: queue, IsStored: SendToQueueAsync(pending, queue, coordinator))).ToList();
+            marked = marked.Union(await WriteAsync(pending, [.. unmarked[false]]));
+            foreach (var (queue, isStored) in queues)
+                marked = await isStored ? marked.Add(queue) : marked;
             // Reports all of them each time: the coordinator may have read its state again. It may also have committed a report that
             // failed, so no partition gets a second marker.
             var error = await coordinator.OnMarkersWrittenAsync(pending, marked);
@@ -68,6 +73,11 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
             return error == ErrorCode.NotCoordinator || (error == ErrorCode.None && marked.IsSupersetOf(pending.Partitions));
         });
     }
+
+    /// <summary>Returns whether a queue has stored the outcome, or no longer exists.</summary>
+    private Task<bool> SendToQueueAsync(PendingMarkers pending, TopicPartition queue, TransactionCoordinator coordinator) =>
+        coordinator.SendToQueue?.Invoke(pending, QueueParticipants.QueueOf(queue)!.Value, queue.Partition)
+        ?? Task.FromResult(router.LeaderOf(new(SystemTopic.AmqpTopology.Name, 0)) is null);
 
     /// <summary>Returns the partitions that have their marker, or no longer need one.</summary>
     private async Task<List<TopicPartition>> WriteAsync(PendingMarkers pending, IReadOnlyList<TopicPartition> partitions)

@@ -1,0 +1,133 @@
+using LogCluster.Core;
+using LogCluster.Core.Security;
+using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Protocol;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
+using LogCluster.QueueService.Topologies;
+using LogCluster.QueueService.Transactions;
+
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// A queue leader's side of the commit protocol (decision 0037). It prepares the work of a transaction, applies the outcome, and responds
+/// once that is stored. Only the leader's loop calls it.
+/// </summary>
+internal sealed class TransactionParticipant(
+    AmqpQueue queue,
+    int partition,
+    IQueueStore store,
+    QueueConsumers consumers,
+    NodeLinks links,
+    AmqpContext node
+)
+{
+    private const int RetryMs = 1_000;
+
+    /// <summary>The transactions without an outcome, each with the monotonic time at which this leader tries to abort it.</summary>
+    private readonly Dictionary<(long Id, short Epoch), (string TransactionalId, long AbortAtMs)> _undecided = [];
+    private StagedMessages? _staged;
+
+    /// <summary>Tracks the transactions that a former leader has prepared.</summary>
+    public void Attach(DeliveryWindow window)
+    {
+        foreach (var inherited in window.Consumers.Prepared.All.ToList())
+        {
+            Track((inherited.ProducerId, inherited.ProducerEpoch), inherited.TransactionalId);
+            if (!node.Failpoints.InheritsPrepared)
+                _ = window.Consumers.Prepared.Complete((inherited.ProducerId, inherited.ProducerEpoch), isCommit: false);
+        }
+    }
+
+    public void Receive(Incoming request, ParticipantCall call)
+    {
+        var error = (ParticipantStep)call.Step switch
+        {
+            ParticipantStep.Prepare or ParticipantStep.CommitOnePhase => Prepare(call),
+            ParticipantStep.Stage => Stage(call),
+            ParticipantStep.Commit or ParticipantStep.Abort => Complete(call),
+            _ => ErrorCode.InvalidRequest,
+        };
+        LinkBodies.Release(call);
+        var storing = store.StoreAsync();
+        node.Spawn(async () => links.Respond(request, await storing ? new TransactionResponse { Code = (short)error } : null));
+    }
+
+    /// <summary>Runs the timer-driven work, and returns the monotonic time at which more is due.</summary>
+    public long Maintain()
+    {
+        var dueMs = _staged is not { IsBlocked: true } ? long.MaxValue : node.MonotonicMs + (_staged.AppendCommitted() ? 0 : RetryMs);
+        if (_undecided.Count == 0)
+            return dueMs;
+        foreach (var (producer, (id, _)) in _undecided.Where(one => one.Value.AbortAtMs <= node.MonotonicMs).ToList())
+        {
+            Track(producer, id);
+            node.Spawn(() => AbortAsync(producer, id));
+        }
+
+        return Math.Min(dueMs, _undecided.Values.Min(one => one.AbortAtMs));
+    }
+
+    public void Close() => _staged?.Close();
+
+    private void Track((long Id, short Epoch) producer, string transactionalId) =>
+        _undecided[producer] = (transactionalId, node.MonotonicMs + CommitAttempts.TimeoutMs);
+
+    private ErrorCode Prepare(ParticipantCall call)
+    {
+        if (!call.Settled.TrueForAll(settled => store.IsSame(settled.Offset, settled.LeaderEpoch)))
+            return ErrorCode.InvalidRecordState;
+        foreach (var settled in call.Settled.Where(settled => !settled.Annotations.IsEmpty))
+            consumers.Annotate(new() { Offset = settled.Offset, Annotations = settled.Annotations });
+        var producer = (call.ProducerId, call.ProducerEpoch);
+        var owners = call.Settled.Select(settled => (settled.Offset, settled.Attachment)).ToHashSet();
+        var settlements = call.Settled.ConvertAll(settled => (settled.Offset, (Settlement)settled.Outcome));
+        return store.Drive(window =>
+        {
+            var error = window.Consumers.Prepared.Prepare(call.TransactionalId, producer, settlements, IsOwn);
+            if (error == ErrorCode.None && call.Step == (sbyte)ParticipantStep.CommitOnePhase)
+                consumers.Meter.Add(QueueEvent.Ack, window.Consumers.Prepared.CommitOnePhase(producer));
+            else if (error == ErrorCode.None)
+                Track(producer, call.TransactionalId);
+            return error;
+        });
+
+        bool IsOwn(long offset, Holder holder) => holder is AttachedChannel channel && owners.Contains((offset, channel.Id));
+    }
+
+    private ErrorCode Stage(ParticipantCall call)
+    {
+        Track((call.ProducerId, call.ProducerEpoch), call.TransactionalId);
+        _staged ??= new(store, node.Budgets.AmqpTemporary.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal));
+        return _staged.Stage(call);
+    }
+
+    private ErrorCode Complete(ParticipantCall call)
+    {
+        var (producer, isCommit) = ((call.ProducerId, call.ProducerEpoch), call.Step == (sbyte)ParticipantStep.Commit);
+        _undecided.Remove(producer);
+        _staged?.Complete(producer, isCommit);
+        var applies = isCommit || !node.Failpoints.RequeuesAborted;
+        consumers.Meter.Add(QueueEvent.Ack, store.Drive(window => window.Consumers.Prepared.Complete(producer, applies)));
+        return ErrorCode.None;
+    }
+
+    /// <summary>
+    /// Makes the coordinator complete a transaction. Work that is still prepared afterwards has arrived after its outcome, and is aborted.
+    /// </summary>
+    private async Task AbortAsync((long Id, short Epoch) producer, string transactionalId)
+    {
+        if (await CoordinatorBridge.InitializeAsync(transactionalId, links, node) is not { Code: 0 })
+            return;
+        var abort = new ParticipantCall
+        {
+            Step = (sbyte)ParticipantStep.Abort,
+            Queue = queue.Id,
+            Partition = partition,
+            ProducerId = producer.Id,
+            ProducerEpoch = producer.Epoch,
+        };
+        links.Send(node.Self, abort);
+    }
+}

@@ -1,0 +1,46 @@
+using LogCluster.Core;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Runtime;
+
+namespace LogCluster.QueueService.Transactions;
+
+/// <summary>Retries the requests of one commit until its deadline, and tracks whether it may have taken effect. Thread-safe.</summary>
+internal sealed class CommitAttempts(AmqpContext node)
+{
+    /// <summary>How long a commit retries. It covers several failovers, but a stuck commit delays the consumers of its targets.</summary>
+    public const int TimeoutMs = 30_000;
+
+    private readonly long _endMs = node.MonotonicMs + TimeoutMs;
+    private AmqpException? _failure;
+
+    /// <summary>Whether the following requests commit the transaction when they succeed.</summary>
+    public bool IsDeciding { get; set; }
+
+    /// <summary>Whether a deciding request got no definite response, so that a later failure does not prove a rollback.</summary>
+    public bool IsInDoubt { get; private set; }
+
+    public static ErrorCode ErrorOf(TransactionResponse? response) => (ErrorCode?)response?.Code ?? ErrorCode.RequestTimedOut;
+
+    /// <summary>Returns the first result that is not retriable. Throws <see cref="AmqpException"/> once the commit has failed.</summary>
+    /// <param name="awaited">Names the resource in the timeout error.</param>
+    public async Task<ErrorCode> RetryAsync(object awaited, Func<Task<ErrorCode>> attempt)
+    {
+        for (var pauseMs = 2; ; pauseMs = RetryDelays.After(pauseMs))
+        {
+            if (_failure is { } failure)
+                throw failure;
+            var error = await attempt();
+            if (!error.IsRetriable())
+                return error;
+            IsInDoubt |= IsDeciding;
+            if (node.IsStopped || node.MonotonicMs >= _endMs)
+                throw Fail($"the commit timed out waiting for {awaited} ({error})");
+            await node.PauseAsync(pauseMs);
+        }
+    }
+
+    /// <summary>Stops all concurrent requests, and returns the first failure for the caller to throw.</summary>
+    public AmqpException Fail(string reason) =>
+        Interlocked.CompareExchange(ref _failure, AmqpException.Precondition(reason), null) ?? _failure;
+}

@@ -1,0 +1,58 @@
+using LogCluster.Coordinators.Transactions;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Transactions;
+
+/// <summary>The work of a transaction, grouped by partition. It borrows its messages, and does not change once its commit starts.</summary>
+internal sealed class CommitPlan
+{
+    /// <summary>The sends to durable queues. Several queues may share a topic, and so a producer sequence.</summary>
+    public Dictionary<TopicPartition, List<(AmqpQueue Queue, AmqpMessage Message)>> Writes { get; } = [];
+
+    /// <summary>The queues that prepare settlements or stage messages, by their names in the coordinator.</summary>
+    public Dictionary<TopicPartition, ParticipantWork> Participants { get; } = [];
+
+    /// <summary>The total size of the sends to each queue, by queue id.</summary>
+    public Dictionary<Uuid, (long Count, long BodyBytes)> Totals { get; } = [];
+
+    public bool IsEmpty => Writes.Count + Participants.Count == 0;
+
+    public void AddSend(AmqpQueue queue, AmqpMessage message, MetadataImage image)
+    {
+        var (count, bodyBytes) = Totals.GetValueOrDefault(queue.Id);
+        Totals[queue.Id] = (count + 1, bodyBytes + message.Body.Length);
+        if (queue.IsInMemory)
+        {
+            WorkOf(queue, 0).Staged.Add(message);
+            return;
+        }
+
+        var target = new TopicPartition(
+            queue.IsDelayQueue ? queue.Record.DelayTopic : queue.Record.Topic,
+            queue.PartitionOf(message, image)
+        );
+        if (!Writes.TryGetValue(target, out var sends))
+            Writes[target] = sends = [];
+        sends.Add((queue, message));
+    }
+
+    /// <summary>Returns the work of a participant, which it adds if necessary.</summary>
+    public ParticipantWork WorkOf(AmqpQueue queue, int partition)
+    {
+        var name = QueueParticipants.Of(queue.Record.Topic, queue.Id, partition);
+        return Participants.TryGetValue(name, out var work) ? work : Participants[name] = new(queue, partition);
+    }
+}
+
+/// <summary>The part of a transaction that one queue leader prepares.</summary>
+internal sealed record ParticipantWork(AmqpQueue Queue, int Partition)
+{
+    public List<ParticipantCall.EnlistedSettlement> Settled { get; } = [];
+
+    /// <summary>The sends to a temporary queue.</summary>
+    public List<AmqpMessage> Staged { get; } = [];
+}

@@ -1,0 +1,211 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Transactions;
+
+/// <summary>Commits the transactions of this node's clients, in the steps of decision 0037. Thread-safe.</summary>
+internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpContext node)
+{
+    private const string Coordinator = "the transaction coordinator";
+
+    /// <summary>Limits the concurrent commits of a node, and so its transactional ids.</summary>
+    private const int ProducersMax = 1_024;
+
+    private const int ConcurrentPartitionsMax = 32;
+
+    private readonly Stack<CommitProducer> _idle = new();
+    private int _busyCount;
+    private long _createdCount;
+
+    /// <summary>Runs a commit on the event loop. The task never fails, and the plan's messages are not used after it.</summary>
+    public Task<CommitResult> CommitAsync(CommitPlan plan)
+    {
+        var done = new TaskCompletionSource<CommitResult>(TaskCreationOptions.RunContinuationsAsynchronously);
+        node.Spawn(async () => done.SetResult(await RunAsync(plan)));
+        return done.Task;
+    }
+
+    private async Task<CommitResult> RunAsync(CommitPlan plan)
+    {
+        var attempts = new CommitAttempts(node);
+        CommitProducer? producer = null;
+        try
+        {
+            await CheckLengthLimitsAsync(plan, attempts);
+            await attempts.RetryAsync("other commits", () =>
+            {
+                producer = TryBorrow();
+                return Task.FromResult(producer is null ? ErrorCode.ConcurrentTransactions : ErrorCode.None);
+            });
+            if (!await TryCommitOnePhaseAsync(plan, producer!, attempts))
+                await CommitTwoPhaseAsync(plan, producer!, attempts);
+            return new(Failure: null, IsInDoubt: false, ReturnAsync(producer));
+        }
+        catch (AmqpException e)
+        {
+            return new(e.Message, attempts.IsInDoubt, ReturnAsync(producer));
+        }
+        catch (Exception e)
+        {
+            node.Report(e);
+            return new("the node has failed; see its log for details", IsInDoubt: true, ReturnAsync(producer));
+        }
+    }
+
+    /// <summary>Fails the commit unless all its messages fit the queues that reject publishes at their length limits.</summary>
+    private async Task CheckLengthLimitsAsync(CommitPlan plan, CommitAttempts attempts)
+    {
+        foreach (var (id, (count, bodyBytes)) in plan.Totals)
+        {
+            await attempts.RetryAsync("the length of a queue", async () =>
+            {
+                if (topology.FindQueue(id) is not { Options.Overflow: Overflow.Reject or Overflow.RejectAndDeadLetter } queue)
+                    return ErrorCode.None;
+                if (await links.CallAsync<QueueRoom>(queue.LeaderOf(0, node), new QueueRoom { Queue = id }) is not { } room)
+                    return ErrorCode.RequestTimedOut;
+                return count <= room.Messages && bodyBytes <= room.BodyBytes
+                    ? ErrorCode.None
+                    : throw attempts.Fail($"the messages exceed the length limit of {queue}");
+            });
+        }
+    }
+
+    /// <summary>Commits a transaction that is a single write. Returns false, without any effect, for other transactions.</summary>
+    private async Task<bool> TryCommitOnePhaseAsync(CommitPlan plan, CommitProducer producer, CommitAttempts attempts)
+    {
+        var source = plan.Participants.Values.FirstOrDefault();
+        if (plan.Writes.Count + plan.Participants.Count > 1 || source is { Staged.Count: > 0 })
+            return false;
+        await attempts.RetryAsync("a producer id", async () =>
+        {
+            if (producer.Idempotent is (var id, < short.MaxValue - 1 and var epoch))
+                producer.Idempotent = (id, (short)(epoch + 1));
+            else
+                producer.Idempotent = await node.ProducerIds.TryNextAsync() is { } fresh ? (fresh, 0) : null;
+            return producer.Idempotent is null ? ErrorCode.RequestTimedOut : ErrorCode.None;
+        });
+        attempts.IsDeciding = true;
+        var writer = new CommitWriter(transactionalId: null, producer.Idempotent!.Value, attempts, topology, links, node);
+        if (source is null)
+            return await writer.TryProduceAsync(plan.Writes.Keys.Single().Partition, plan.Writes.Values.Single());
+        await writer.PrepareAsync(source);
+        return true;
+    }
+
+    private async Task CommitTwoPhaseAsync(CommitPlan plan, CommitProducer producer, CommitAttempts attempts)
+    {
+        (attempts.IsDeciding, producer.IsInTransaction) = (false, true);
+        await node.Failpoints.BeforeCommitPhase(CommitPhase.Begin);
+        if (await attempts.RetryAsync(Coordinator, () => BeginAsync(plan, producer)) is not ErrorCode.None and var refusal)
+            throw attempts.Fail($"{Coordinator} rejected the transactional id {producer.TransactionalId} with {refusal}");
+
+        await node.Failpoints.BeforeCommitPhase(CommitPhase.Prepare);
+        var writer = new CommitWriter(producer.TransactionalId, producer.Transactional!.Value, attempts, topology, links, node);
+        await plan
+            .Participants.Keys.Concat(plan.Writes.Keys)
+            .ForEachAsync(ConcurrentPartitionsMax, name =>
+                plan.Writes.TryGetValue(name, out var sends)
+                    ? writer.TryProduceAsync(name.Partition, sends)
+                    : writer.PrepareAsync(plan.Participants[name])
+            );
+
+        await node.Failpoints.BeforeCommitPhase(CommitPhase.Decide);
+        attempts.IsDeciding = true;
+        if (await attempts.RetryAsync(Coordinator, () => DecideAsync(producer)) is not ErrorCode.None and var error)
+            throw attempts.Fail($"{Coordinator} rejected the commit with {error}, because it timed out or this node was fenced");
+    }
+
+    private async Task<ErrorCode> BeginAsync(CommitPlan plan, CommitProducer producer)
+    {
+        var error = producer.Transactional is null ? await InitializeAsync(producer) : ErrorCode.None;
+        if (error != ErrorCode.None)
+            return error;
+        var call = CallOf(CoordinatorStep.Begin, producer);
+        foreach (var name in plan.Writes.Keys.Concat(plan.Participants.Keys))
+            call.Partitions.Add(new() { Topic = name.Topic, Partition = name.Partition });
+        error = CommitAttempts.ErrorOf(await CoordinatorBridge.CallAsync(call, links, node));
+        if (error is not (ErrorCode.ProducerFenced or ErrorCode.InvalidProducerIdMapping))
+            return error;
+
+        // The idle producer was fenced or has expired, so the retry initializes it again.
+        producer.Transactional = null;
+        return ErrorCode.ConcurrentTransactions;
+    }
+
+    private async Task<ErrorCode> DecideAsync(CommitProducer producer)
+    {
+        var response = await CoordinatorBridge.CallAsync(CallOf(CoordinatorStep.Commit, producer), links, node);
+        if (response is { IsComplete: true })
+            (producer.Transactional, producer.IsInTransaction) = ((response.ProducerId, response.ProducerEpoch), false);
+        return CommitAttempts.ErrorOf(response);
+    }
+
+    private async Task<ErrorCode> InitializeAsync(CommitProducer producer)
+    {
+        var response = await CoordinatorBridge.InitializeAsync(producer.TransactionalId, links, node);
+        producer.Transactional = response is { Code: 0 } ? (response.ProducerId, response.ProducerEpoch) : null;
+        return CommitAttempts.ErrorOf(response);
+    }
+
+    private static CoordinatorCall CallOf(CoordinatorStep step, CommitProducer producer) =>
+        new()
+        {
+            Step = (sbyte)step,
+            TransactionalId = producer.TransactionalId,
+            ProducerId = producer.Transactional!.Value.Id,
+            ProducerEpoch = producer.Transactional.Value.Epoch,
+        };
+
+    private CommitProducer? TryBorrow()
+    {
+        var brokerEpoch = node.Replication.OwnEpoch;
+        lock (_idle)
+        {
+            if (_busyCount == ProducersMax)
+                return null;
+            _busyCount++;
+            _ = _idle.TryPop(out var idle);
+            return idle?.BrokerEpoch == brokerEpoch ? idle : new(node.Self, brokerEpoch, _createdCount++);
+        }
+    }
+
+    /// <summary>
+    /// Aborts an undecided transaction, and returns its producer to the pool once it is complete. A producer that waits for an offline
+    /// partition is discarded, so that it blocks no other commit; the coordinator still completes its transaction.
+    /// </summary>
+    private async Task ReturnAsync(CommitProducer? producer)
+    {
+        if (producer is null)
+            return;
+        try
+        {
+            if (producer.IsInTransaction)
+                await new CommitAttempts(node).RetryAsync(Coordinator, () => InitializeAsync(producer));
+            producer.IsInTransaction = false;
+        }
+        catch (AmqpException)
+        {
+            // The retries have timed out.
+        }
+        finally
+        {
+            lock (_idle)
+            {
+                _busyCount--;
+                if (!producer.IsInTransaction)
+                    _idle.Push(producer);
+            }
+        }
+    }
+}
+
+/// <summary>The result of a commit.</summary>
+/// <param name="Failure">Why the commit failed; null if it succeeded.</param>
+/// <param name="IsInDoubt">Whether the transaction may have committed despite the failure.</param>
+/// <param name="Completion">Completes when all queues have applied the outcome, or after a timeout.</param>
+internal sealed record CommitResult(string? Failure, bool IsInDoubt, Task Completion);
