@@ -1,9 +1,10 @@
-# Runs make ci for each push, without the tests that need Apache Kafka or RabbitMQ. Each night it installs both, and runs the long tests,
-# the steps of a release, the comparisons and the frameworks. Then it tests the chart on kind, with the image of that night.
+# Runs make ci for each pull request and each push to main, without the tests that require Apache Kafka, RabbitMQ or Qpid JMS.
+# The nightly run installs them, and adds the long tests, the release steps, the comparisons, the frameworks, and the chart on kind.
 name: ci
 on:
   push:
-    branches: ["**"]
+    branches: [main]
+  pull_request:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
@@ -20,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ${{ fromJSON(github.event_name == 'push' && '["ci"]' || '["ci-long", "release-test", "compare", "compare-amqp", "frameworks"]') }}
+        target: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["ci"]' || '["ci-long", "release-test", "compare", "compare-amqp", "frameworks"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     # The setup installs Debian's packages. The chaos tests need the right to create namespaces and to mount.
@@ -59,6 +60,9 @@ jobs:
       - name: Install RabbitMQ, MinIO, Java and the clients
         if: matrix.target != 'ci'
         run: for tools in rabbitmq minio-server all; do src/packaging/install "$tools"; done
+      - name: Fetch the JMS clients
+        if: matrix.target == 'ci-long'
+        run: apt-get install -y --no-install-recommends maven && mvn --batch-mode -f docs/examples/amqp10
       - name: Test
         env:
           TARGET: ${{ matrix.target }}
@@ -81,7 +85,7 @@ jobs:
           retention-days: 1
   chart:
     needs: test
-    if: ${{ !cancelled() && github.event_name != 'push' }}
+    if: ${{ !cancelled() && github.event_name != 'push' && github.event_name != 'pull_request' }}
     # Without a container, because kind needs the Docker of the machine. The runner has both.
     runs-on: ubuntu-24.04
     timeout-minutes: 120
