@@ -1,6 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Core;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
@@ -12,18 +11,23 @@ public sealed class AuthorizationTests : RabbitUserFixture
     private Amqp10Client _client = null!;
 
     [Fact]
-    public void A_connection_requires_a_virtual_host_permission_and_a_finalized_upgrade()
+    public void A_connection_requires_a_virtual_host_permission()
     {
         Connect(All);
         Node.Broker.Run(async () =>
         {
             Assert.Equal("Close amqp:not-allowed", await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank:old")).ErrorAsync());
         });
-        Expect(204, "admin", "DELETE permissions/bank/shop");
-        Assert.Equal(ErrorCode.None, SetLevel(1, isDowngrade: true));
-        Node.Broker.Run(async () =>
+    }
+
+    [Fact]
+    public void A_connection_requires_a_finalized_upgrade()
+    {
+        using var cluster = AmqpNodes.Three();
+        TestRpc.UndoFinalize(cluster);
+        cluster.Run(async () =>
         {
-            var opening = Node.Broker.OpenAmqp10Async(new("admin", "p"));
+            var opening = cluster.OpenAmqp10Async(1);
             Assert.Equal("Close amqp:not-allowed", await opening.ErrorAsync());
             Assert.Contains("cluster finalize", opening.Exception!.Message);
         });
@@ -85,6 +89,21 @@ public sealed class AuthorizationTests : RabbitUserFixture
             await receiver.FlowAsync(20, drains: true);
             Assert.InRange(receiver.Deliveries.Count, 3, 9);
             await sending;
+        });
+    }
+
+    [Fact]
+    public void A_request_time_quota_slows_selector_scans()
+    {
+        Connect(All);
+        Node.Broker.Run(async () => await (await _client.SenderAsync("jobs")).SendNumbersAsync(20_000));
+        Node.Call(AclRequests.QuotaOfUser("shop", "request_percentage", 0.05), version: 1);
+        Node.Broker.Run(async () =>
+        {
+            var receiver = await _client.AttachAsync(JmsSource("jobs", "n = 19999"));
+            receiver.Grant(1);
+            Assert.Null(await receiver.NextAsync(Amqp10Nodes.Moment));
+            Assert.NotNull(await receiver.NextAsync(TimeSpan.FromMinutes(2)));
         });
     }
 

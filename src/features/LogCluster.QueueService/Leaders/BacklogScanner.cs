@@ -25,6 +25,9 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
 
     private const int RetryPauseMs = 200;
 
+    /// <summary>The estimated time to read one message and to evaluate an ordinary selector.</summary>
+    private static readonly TimeSpan RecordCost = TimeSpan.FromMicroseconds(1);
+
     private CorrelationIndex? _index;
     private long _stepsLeft;
     private long _retryAtMs = long.MinValue;
@@ -111,8 +114,10 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         Searches.Add(chooser);
         var index = _index?.EndOffset >= origin && _index.SizeBytes < memory.FreeBytes ? _index : null;
         var (first, end) = (window.Cursors.NextPendingFrom(origin), window.Cursors.ScanEndOffset);
+        var work = TimeSpan.Zero;
         var next = first >= end ? end : store.Scan(window, first, (record, properties) =>
                 {
+                    work += RecordCost;
                     var fields = new JmsFields(properties);
                     if (record.Offset >= index?.EndOffset)
                         index.Add(record.Offset, fields[SelectorInput.CorrelationIdName] as string);
@@ -121,6 +126,8 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
                 });
         readers.ForEach(search => search.Cursor.AdvanceTo(next));
         index?.AdvanceTo(next);
+        if (chooser.Selector is not null)
+            Pause(chooser, node.Quotas.ChargeWork(chooser.User, work));
         return next > origin;
     }
 
@@ -131,6 +138,12 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         search.Cursor.AdvanceTo(record.Offset + 1);
         Show(search, record, fields);
         return true;
+    }
+
+    private void Pause(QueueSearch search, long pauseMs)
+    {
+        if (pauseMs > 0)
+            search.PausedUntilMs = Math.Max(search.PausedUntilMs, node.MonotonicMs + pauseMs);
     }
 
     private bool IsPaused(QueueSearch search) =>
@@ -152,14 +165,13 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         var matches = search.Selector.Matches(fields);
         _stepsLeft -= fields.Steps;
         search.IsTooCostly = fields.IsExceeded;
-        if (node.RoutingThrottle.Charge(search.User, Math.Max(0, fields.Steps - RoutingWork.FreeSteps)) is > 0 and var pauseMs)
-            search.PausedUntilMs = node.MonotonicMs + pauseMs;
+        Pause(search, node.RoutingThrottle.Charge(search.User, Math.Max(0, fields.Steps - RoutingWork.FreeSteps)));
         return matches && !fields.IsExceeded;
     }
 }
 
 /// <summary>A cursor with its filter. Consumers with the same selector share one, unless the queue has message groups.</summary>
-/// <param name="user">The user who is throttled for costly evaluations.</param>
+/// <param name="user">The user who is throttled for scans and costly evaluations.</param>
 internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector, string user)
 {
     public QueueCursor Cursor => cursor;

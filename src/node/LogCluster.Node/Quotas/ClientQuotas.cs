@@ -70,6 +70,18 @@ public sealed class ClientQuotas : IConnectionRates
     public RequestUsage? BeginWork(in Client client) =>
         QuotaOf(client.Sender, QuotaKeys.RequestTime) is { } quota ? new(this, client, quota) : null;
 
+    /// <summary>Charges background work to a user's request time quota, and returns for how many ms that work must pause.</summary>
+    public long ChargeWork(string user, TimeSpan work)
+    {
+        var entity = new QuotaEntity(user, ClientId: "");
+        if (Image.IsEmpty || Image.For(entity, QuotaKeys.RequestTime) is not { } percent)
+            return 0;
+        var pauseMs = Charge(percent with { Rate = percent.Rate * RequestUsage.TicksPerPercent }, entity, work.Ticks);
+        if (pauseMs >= 1)
+            _metrics?.Throttled(QuotaKeys.RequestTime, pauseMs);
+        return int.CreateSaturating(pauseMs);
+    }
+
     /// <summary>Charges bytes that the node pushes to a client, and returns for how many ms it must push no more.</summary>
     public long ChargePushed(in Client client, long bytes)
     {

@@ -10,7 +10,7 @@ namespace LogCluster.Node.Quotas;
 public sealed class RequestUsage
 {
     /// <summary>One percent of a second.</summary>
-    private const double TicksPerPercent = TimeSpan.TicksPerSecond / 100.0;
+    internal const double TicksPerPercent = TimeSpan.TicksPerSecond / 100.0;
 
     private readonly ClientQuotas _quotas;
     private readonly Client _client;
