@@ -187,5 +187,28 @@ public sealed class AmqpQueueTests : IDisposable
             Assert.Equal([left], await observer.DrainAsync("jobs"));
         });
 
+    [Fact]
+    public void A_transaction_for_one_queue_publishes_all_its_messages_or_none()
+    {
+        _broker.Run(kafka => kafka.CreateTopicAsync("narrow", configs: ("max.message.bytes", "500")));
+        _broker.RunAmqp(async observer =>
+        {
+            await observer.DeclareAsync("jobs", new() { ["x-topic"] = "narrow" });
+            var channel = await observer.Client.OpenAsync(confirms: false);
+            await channel.CallAsync("tx.select");
+
+            await CommitAsync("a", "b");
+            Assert.Equal(406, await CommitAsync("c", new string('x', 1_000)).RefusalAsync());
+
+            Assert.Equal(["a", "b"], await observer.DrainAsync("jobs"));
+
+            Task CommitAsync(params string[] bodies)
+            {
+                Array.ForEach(bodies, body => _ = channel.PublishAsync("", "jobs", body));
+                return channel.CallAsync("tx.commit");
+            }
+        });
+    }
+
     private PartitionLog? LogOf(string queue) => _broker.Node.Replicas!.Partitions.Find($"{queue}-queue", 0)?.Log;
 }

@@ -6,6 +6,8 @@ using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
+using LogCluster.QueueService.Transactions;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -97,8 +99,8 @@ internal sealed class ChannelPublisher
     public Task DrainAsync() => _session.Waits.UntilAsync(() => _underWay.Count == 0, "a queue to accept a message");
 
     /// <summary>
-    /// Publishes the transaction's messages and waits for their queues. As in RabbitMQ, a commit that fails or is interrupted may have
-    /// reached some queues.
+    /// Publishes the transaction's messages and waits for their queues. A single write is atomic. Otherwise, as in RabbitMQ, a commit that
+    /// fails or is interrupted may have reached some queues (decision 0037).
     /// </summary>
     public async Task CommitAsync()
     {
@@ -111,6 +113,12 @@ internal sealed class ChannelPublisher
         )
             _session.Permissions.Require(entry, AclOperation.Write, entry is AmqpQueue queue ? queue.DirectProtection : entry.Protection);
         var hasLostQueue = _transaction.Exists(routed => routed.Queues.Exists(queue => _session.Topology.FindQueue(queue.Id) is null));
+        if (!hasLostQueue && IsSingleWrite())
+        {
+            await CommitAtomicallyAsync();
+            return;
+        }
+
         foreach (var routed in _transaction)
         {
             _transactionMemory.Budget.Charge(routed.Message.MemoryBytes);
@@ -164,6 +172,25 @@ internal sealed class ChannelPublisher
             if (last.Number > 0)
                 _channel.Confirm(last.Number, count, isTaken: !isRefused);
         }
+    }
+
+    /// <summary>Returns whether the transaction is one batch of several messages, for a queue that rejects none of them.</summary>
+    private bool IsSingleWrite() =>
+        _transaction is [{ Queues: [{ IsInMemory: false, IsDelayQueue: false } queue] }, _, ..]
+        && Node.Image.IsFinalizedAt(ReleaseLevel.V011)
+        && queue.PartitionCount(Node.Image) == 1
+        && queue.Options.Overflow is not (Overflow.Reject or Overflow.RejectAndDeadLetter)
+        && _transaction.TrueForAll(routed => routed is { Queues: [var target], Replies: null } && target.Id == queue.Id)
+        && _transaction.Sum(static routed => (long)routed.Message.Bytes.Length) <= CommitWriter.CommitBatchBytes;
+
+    private async Task CommitAtomicallyAsync()
+    {
+        var atomic = new ClientTransaction(_session);
+        _transactionMemory.Set(0);
+        _transaction.ForEach(routed => Enlist(routed, atomic));
+        _transaction.Clear();
+        if (await atomic.CommitAsync() is { } failure)
+            throw AmqpException.Precondition($"the transaction was rolled back: {failure}");
     }
 
     private Routed Route(in PublishRequest request, string? replyAddress)

@@ -30,7 +30,8 @@ internal sealed class CommitWriter(
     /// <summary>The batch size above which a write must leave disk headroom.</summary>
     private const int LargeBatchBytes = 1 << 20;
 
-    private static int CommitBatchBytes => Knob.Of(256 << 10);
+    /// <summary>The most message bytes in one batch, and so in a one-phase commit.</summary>
+    public static int CommitBatchBytes => Knob.Of(256 << 10);
 
     /// <summary>Produces the sends of one partition. Returns false, without any effect, if they do not fit one phase.</summary>
     public async Task<bool> TryProduceAsync(int partition, List<(AmqpQueue Queue, AmqpMessage Message)> sends)
