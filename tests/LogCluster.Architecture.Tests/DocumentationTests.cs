@@ -82,9 +82,9 @@ public sealed partial class DocumentationTests
     [GeneratedRegex(@"(?<!`)`(?<code>[^`\n]+)`(?!`)", RegexOptions.ExplicitCapture)]
     private static partial Regex CodeSpan();
 
-    /// <summary>Matches all pages except decision records, generated references, and guides that quote JAAS or ACL names.</summary>
+    /// <summary>Matches all pages except decision records, generated references, and guides that quote JAAS, ACL or JMS names.</summary>
     [GeneratedRegex(
-        @"^docs/(?!decisions/|reference/(?!errors)|security/(authentication|quotas|users)).*\.md$",
+        @"^docs/(?!decisions/|reference/(?!errors)|security/(authentication|quotas|users)|develop/jms|migrate/from-activemq).*\.md$",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex Guide();

@@ -26,6 +26,9 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     public Task The_Java_example_runs() => RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Hello.java");
 
     [JmsFact]
+    public Task The_Spring_example_runs() => RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Listen.java");
+
+    [JmsFact]
     public async Task Logctl_lists_and_deletes_the_subscription_of_the_JMS_example()
     {
         await RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Subscribe.java");
