@@ -1,4 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Backups;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
@@ -176,6 +177,32 @@ public sealed class SubscriptionTests
             Assert.Equal(("0", "prices"), (delivery.Body, delivery.Sections.Annotations["x-routing-key"].Text));
             await broker.Delay(Amqp10Nodes.Moment);
             Assert.Empty(await recreated.TakeAsync());
+        });
+    }
+
+    [Fact]
+    public void A_restore_brings_back_a_subscription_with_its_selector_backlog_and_delayed_messages()
+    {
+        using var source = BackedUpCluster.WithBackup(1);
+        source.Run(async () =>
+        {
+            var shop = await source.OpenAmqp10Async(1, "shop");
+            var (link, sender) = (await DurableAsync(shop, "n > 0"), await TopicAsync(shop));
+            await sender.SendNumbersAsync(3);
+            Assert.Equal(["1"], await link.TakeAsync(1));
+            var dueMs = source.ClientTime.GetUtcNow().AddMinutes(1).ToUnixTimeMilliseconds();
+            await sender.SendNumbersAsync(2, Described(Descriptor.MessageAnnotations, new Table { ["x-opt-delivery-time"] = dueMs }));
+            await shop.CloseAsync();
+            await source.BackUpAsync();
+        });
+        using var target = source.Successor(1);
+        target.Run(async () =>
+        {
+            await target.RestoreAsync(BackedUpCluster.Everything());
+            await target.Delay(TimeSpan.FromMinutes(2));
+            var shop = await target.OpenAmqp10Async(1, "shop");
+            await (await TopicAsync(shop)).SendNumbersAsync(4);
+            Assert.Equal(["2", "1", "1", "2", "3"], await (await DurableAsync(shop, "n > 0")).TakeAsync());
         });
     }
 
