@@ -18,7 +18,7 @@ public static class BytePool
     private const int PooledBytesMax = 16 << 20;
 
     /// <summary>Huge arrays are multiples of this size, so that similar requests can reuse them.</summary>
-    private const int HugeStepBytes = 256 << 10;
+    private const int HugeGranularityBytes = 256 << 10;
 
     private const int HugeCountMax = 16;
 
@@ -52,7 +52,7 @@ public static class BytePool
 
     private static byte[] RentHuge(int bytesMin)
     {
-        var length = (int)Math.Min(((bytesMin / HugeStepBytes) + 1L) * HugeStepBytes, Math.Max(bytesMin, Array.MaxLength));
+        var length = (int)Math.Min(((bytesMin / HugeGranularityBytes) + 1L) * HugeGranularityBytes, Math.Max(bytesMin, Array.MaxLength));
         lock (Huge)
         {
             for (var i = Huge.Count - 1; i >= 0; i--)

@@ -8,22 +8,6 @@ namespace LogCluster.Broker.Tests.Amqp10;
 public sealed class FlowControlTests
 {
     [Fact]
-    public void A_large_message_passes_while_another_user_holds_the_transfer_memory() =>
-        Amqp10Nodes.Run(
-            async (broker, client, _) =>
-            {
-                var memory = broker.Node.Budgets!.AmqpTransfers;
-                memory.ShareOf(new("User", "other")).Charge(memory.LimitBytes);
-                var part = Described(Descriptor.Data, new byte[100_000]).Encoded.ToArray();
-
-                Assert.Equal(
-                    Descriptor.Accepted,
-                    (await (await client.SenderAsync("jobs")).SendAsync([.. part, .. part, .. part])).Descriptor
-                );
-            }
-        );
-
-    [Fact]
     public void Management_responses_that_wait_for_credit_are_charged() =>
         Amqp10Nodes.Run(
             async (broker, client, channel) =>

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Rules.Selectors;
 using static LogCluster.Simulation.Amqp.Amqp10Client;

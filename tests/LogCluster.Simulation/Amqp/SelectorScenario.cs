@@ -1,7 +1,6 @@
 using LogCluster.Broker.Parts;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
-using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;

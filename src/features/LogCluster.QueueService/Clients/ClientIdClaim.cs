@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Clients;

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using LogCluster.Core;
-using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 
 namespace LogCluster.QueueService.Leaders;

@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;

@@ -30,7 +30,17 @@ internal sealed class MessageGroups
     }
 
     /// <summary>Releases the groups of a channel, and returns whether it had any.</summary>
-    public bool Release(Uuid channel) => _byHash.Count(group => group.Value.Owner == channel && _byHash.Remove(group.Key)) > 0;
+    public bool Release(Uuid channel)
+    {
+        var count = _byHash.Count;
+        foreach (var (hash, group) in _byHash)
+        {
+            if (group.Owner == channel)
+                _byHash.Remove(hash);
+        }
+
+        return _byHash.Count < count;
+    }
 
     /// <summary>Releases the oldest groups, except those whose last message is unacknowledged.</summary>
     public void Trim(Func<long, bool> isUnacknowledged)

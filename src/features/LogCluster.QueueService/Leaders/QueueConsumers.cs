@@ -1,7 +1,6 @@
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
 using LogCluster.QueueService.Runtime;

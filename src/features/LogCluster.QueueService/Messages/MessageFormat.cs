@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 using LogCluster.Core;
-using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Records;

@@ -68,14 +68,24 @@ const addressOf = ({ topic, record }: Schemas["MessageRow"]) => `${record.partit
 
 function Messages({ queue: { name, vhost, topics }, group }: Props & { group: string }) {
   const selector = useParameter("selector");
-  const query = useLive(["messages", name, vhost, selector], () => api.GET("/api/queue/messages", { params: { query: { name, vhost, selector } } }));
+  const query = useLive(["messages", name, vhost, selector], () =>
+    api.GET("/api/queue/messages", { params: { query: { name, vhost, selector } } }),
+  );
   const [partition, offset, topic] = useParameter("record").split(":");
   return (
     <Card title="First messages" actions={topics.length === 1 && <Link href={topicPath(topics[0]!)}>Search all messages</Link>}>
-      {vhost && <form className="toolbar" onSubmit={(event) => { event.preventDefault(); setParameters({ selector: fieldsOf(event.currentTarget)("selector") }); }}>
-        <input type="search" name="selector" aria-label="JMS selector" placeholder="JMS selector" defaultValue={selector} />
-        <button>Browse</button>
-      </form>}
+      {vhost && (
+        <form
+          className="toolbar"
+          onSubmit={(event) => {
+            event.preventDefault();
+            setParameters({ selector: fieldsOf(event.currentTarget)("selector") });
+          }}
+        >
+          <input type="search" name="selector" aria-label="JMS selector" placeholder="JMS selector" defaultValue={selector} />
+          <button>Browse</button>
+        </form>
+      )}
       <Live query={query}>
         {({ messages, isExact }) => (
           <>
