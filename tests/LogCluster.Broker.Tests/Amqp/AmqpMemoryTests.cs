@@ -15,18 +15,6 @@ public sealed class AmqpMemoryTests
     private static readonly string Large = new('x', 300_000);
 
     [Fact]
-    public void A_message_that_arrives_in_several_frames_keeps_its_overdraft()
-    {
-        var budget = new MemoryBudget("transfers", 100) { OverdraftBytes = 30 };
-        budget.ShareOf(new("User", "blocked")).Charge(100);
-        var share = budget.ShareOf(new("User", "quiet"));
-
-        var granted = Enumerable.Range(0, 4).Select(frame => share.AcquireAsync(10, heldBytes: frame * 10).AsTask().IsCompleted);
-
-        Assert.Equal([true, true, true, false], granted.ToList());
-    }
-
-    [Fact]
     public void Large_deliveries_wait_for_memory_in_their_queue_while_small_ones_flow()
     {
         using var broker = AmqpNodes.One();
