@@ -12,6 +12,18 @@ public sealed class BudgetShareTests
     private MemoryBudget Bank => _whole.ShareOf(Principal.User("bank"));
 
     [Fact]
+    public void A_message_that_arrives_in_several_frames_keeps_its_overdraft()
+    {
+        var budget = new MemoryBudget("transfers", 100) { OverdraftBytes = 30 };
+        budget.ShareOf(new("User", "blocked")).Charge(100);
+        var share = budget.ShareOf(new("User", "quiet"));
+
+        var granted = Enumerable.Range(0, 4).Select(frame => share.AcquireAsync(10, heldBytes: frame * 10).AsTask().IsCompleted);
+
+        Assert.Equal([true, true, true, false], granted.ToList());
+    }
+
+    [Fact]
     public void A_lone_user_gets_seven_eighths_and_the_next_finds_room()
     {
         Assert.False(Shop.TryAcquire(701));

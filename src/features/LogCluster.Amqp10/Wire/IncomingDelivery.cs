@@ -24,7 +24,7 @@ internal sealed class IncomingDelivery(Transfer first, BodyPool pool, MemoryBudg
     private const int HeadroomBytes = 2 * FooterBytes;
 
     /// <summary>The size up to which further buffers double, and the most bytes that a join copies in one turn.</summary>
-    private static int StepBytes => Knob.Of(Amqp10Framing.FrameBytesMax);
+    private static int StepBytes => Knob.Of(Amqp10Framing.FrameBytesMax, min: 64);
 
     /// <summary>The number of sections up to and including the first body section.</summary>
     private const int LeadingSectionsMax = 6;
