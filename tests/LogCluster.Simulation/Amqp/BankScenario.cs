@@ -29,12 +29,15 @@ public static class BankScenario
     public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
-        var (ledger, failpoints) = (new BankLedger(), bug is null ? AmqpFailpoints.None : Failpoints[bug]);
+        var ledger = new BankLedger();
+        Application application = null!;
+        var failpoints = (bug is null ? AmqpFailpoints.None : Failpoints[bug]) with { BeforeCommitPhase = _ => application.StallAsync() };
 
         // In the unflushed seeds, only the queues' own flush policy protects against power failures.
         var weather = seed % 2 == 0 ? AmqpWeather.Unflushed : AmqpWeather.Rough;
         var workload = AmqpApplication.CreateCluster(world, new() { Amqp = failpoints }, weather, trims: seed % 3 == 0, clocksJump: false);
-        var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, new Application(workload, ledger, weather)));
+        application = new(workload, ledger, weather);
+        var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, application));
         var committedCount = ledger.Transfers.Count(transfer => transfer.IsCommitted == true);
         return new(seed, violation, world.TraceHash, world.EventCount, committedCount, ledger.Entries.Count, world.TraceLines);
     }
@@ -42,6 +45,9 @@ public static class BankScenario
     private sealed class Application(ClusterWorkload workload, BankLedger ledger, AmqpWeather weather) : AmqpApplication(workload)
     {
         private static readonly string[] Queues = [BankLedger.Orders, .. BankLedger.Books];
+
+        /// <summary>Delays some commit phases. A commit takes milliseconds, so few faults would otherwise interrupt one.</summary>
+        public Task StallAsync() => Shared.IsEnding || Random.Next(3) > 0 ? Task.CompletedTask : Delay(Random.Next(8_000));
 
         protected override async Task WorkAsync()
         {
@@ -115,7 +121,7 @@ public static class BankScenario
 
         private async Task PlaceAsync(Amqp10Transaction open, BankTransaction record, Amqp10Link sender)
         {
-            await Delay(Random.Next(300));
+            await Delay(Random.Next(1_000));
             for (var left = Random.Next(1, 4); left > 0; left--)
             {
                 record.Items.Add(record.EntryOf($"{left}"));
