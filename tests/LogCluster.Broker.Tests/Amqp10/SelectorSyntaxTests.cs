@@ -42,6 +42,8 @@ public sealed class SelectorSyntaxTests
     [InlineData("city IN ('x', 'Côte d''Or') AND city NOT IN ('')", true)]
     [InlineData("größe IS NULL AND \"a-b\" AND raw IS NOT NULL AND N IS NULL", true)]
     [InlineData("missing NOT IN ('x') OR missing LIKE '%' OR missing + 1 > 0", null)]
+    [InlineData("n NOT IN ('x')", null)]
+    [InlineData("n LIKE '10'", false)]
     [InlineData("missing AND FALSE", false)]
     [InlineData("missing OR TRUE", true)]
     [InlineData("'5%' LIKE '_!%' ESCAPE '!' AND '55' NOT LIKE '_!%' ESCAPE '!'", true)]

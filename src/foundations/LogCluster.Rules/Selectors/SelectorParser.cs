@@ -43,9 +43,6 @@ internal sealed class SelectorParser(string text)
                 : null,
         };
 
-    private static Expression TextCondition(Expression operand, Func<string, SelectorInput, bool> matches) =>
-        Condition(input => operand.Evaluate(input) is { } value ? value is string found && matches(found, input) : null);
-
     private Expression ParseOr() => ParseJunction("OR", () => ParseJunction("AND", ParseNot));
 
     private Expression ParseJunction(string symbol, Func<Expression> parseOperand)
@@ -107,15 +104,18 @@ internal sealed class SelectorParser(string text)
             members.Add(ParseText());
         Expect(")");
         var lengthMax = members.Max(member => member.Length);
-        return TextCondition(operand, (value, _) => value.Length <= lengthMax && members.Contains(value));
+
+        // The result is unknown for a non-string value, because the Jakarta Messaging TCK requires that NOT IN does not match it.
+        return Condition(input => operand.Evaluate(input) is string value ? value.Length <= lengthMax && members.Contains(value) : null);
     }
 
     private Expression ParseLike(Expression operand)
     {
         var (index, pattern, escape) = (_token.Index, ParseText(), Accept("ESCAPE") ? ParseText() : null);
-        return escape is null or [_]
-            ? TextCondition(operand, new LikePattern(pattern, escape?[0]).Matches)
-            : throw SelectorLexer.Error(index, "the ESCAPE of this pattern must be one character");
+        if (escape is { Length: not 1 })
+            throw SelectorLexer.Error(index, "the ESCAPE of this pattern must be one character");
+        var like = new LikePattern(pattern, escape?[0]);
+        return Condition(input => operand.Evaluate(input) is { } value ? value is string found && like.Matches(found, input) : null);
     }
 
     private Expression ParseSum() => ParseArithmetic("+-", () => ParseArithmetic("*/%", ParseOperand));
