@@ -48,7 +48,7 @@ test("a topic is created, configured, trimmed and deleted", async ({ page }) => 
   await inspect(page, "settings");
   await button(row(page, "Settings", /^retention.ms/), "Edit").click();
   await fill(dialog(page), { Value: "1" });
-  await expect(dialog(page)).toContainText("now: 3 records");
+  await expect(dialog(page)).toContainText("older than that: 3 records");
   await fill(dialog(page), { Value: "2h" });
   await expect(rows(page, "Preview")).toContainText("7 days2 h");
   await confirm(page, "Save", "invoices");

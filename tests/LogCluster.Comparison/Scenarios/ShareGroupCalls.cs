@@ -79,6 +79,8 @@ internal sealed class ShareGroupCalls(CallList calls)
 
     private void States()
     {
+        // A partition leader that still serves the other group could load the new state and write to it.
+        const string UnusedGroup = "never joined";
         Read("no state", 0);
         Initialize("a new state", 5);
         Initialize("an old state epoch", 4);
@@ -91,27 +93,27 @@ internal sealed class ShareGroupCalls(CallList calls)
         calls.AddVersions("that state", 0, 1, (_, peer) =>
             new ReadShareGroupStateSummaryRequest
             {
-                GroupId = Group,
+                GroupId = UnusedGroup,
                 Topics = [new() { TopicId = peer.TopicId(Topic), Partitions = [new()] }],
             }
         );
         calls.Add("that state", 0, peer => new DeleteShareGroupStateRequest
         {
-            GroupId = Group,
+            GroupId = UnusedGroup,
             Topics = [new() { TopicId = peer.TopicId(Topic), Partitions = [new()] }],
         });
 
         void Initialize(string name, int epoch) =>
             calls.Add(name, 0, peer => new InitializeShareGroupStateRequest
             {
-                GroupId = Group,
+                GroupId = UnusedGroup,
                 Topics = [new() { TopicId = peer.TopicId(Topic), Partitions = [new() { StateEpoch = epoch, StartOffset = 1 }] }],
             });
 
         void Read(string name, int epoch) =>
             calls.Add(name, 0, peer => new ReadShareGroupStateRequest
             {
-                GroupId = Group,
+                GroupId = UnusedGroup,
                 Topics = [new() { TopicId = peer.TopicId(Topic), Partitions = [new() { LeaderEpoch = epoch }] }],
             });
 
@@ -136,7 +138,7 @@ internal sealed class ShareGroupCalls(CallList calls)
             };
             calls.Add(name, 1, peer => new WriteShareGroupStateRequest
             {
-                GroupId = Group,
+                GroupId = UnusedGroup,
                 Topics = [new() { TopicId = peer.TopicId(Topic), Partitions = [change] }],
             });
         }

@@ -107,7 +107,8 @@ public sealed partial class AlertTests
         await Assert.ThrowsAsync<PublishException>(() => client.PublishAsync("full", "too many"));
         await client.DeclareAsync("slow");
         await QuorumText.Logctl(nodes.Brokers.Bootstrap, "quotas", "set", "client-id/amqp", "--produce", "1KB").OutputAsync();
-        var publishing = Task.WhenAll(Enumerable.Range(0, 5).Select(_ => client.PublishAsync("slow", new('x', 3 << 20))));
+        // More than the large messages that a connection may have in flight.
+        var publishing = Task.WhenAll(Enumerable.Range(0, 12).Select(_ => client.PublishAsync("slow", new('x', 3 << 20))));
 
         await prometheus.UntilDataAsync([Fired("LogClusterAmqpMessagesRefused"), Fired("LogClusterAmqpPublishersBlocked")]);
         await nodes.Nodes[0].KillAsync();

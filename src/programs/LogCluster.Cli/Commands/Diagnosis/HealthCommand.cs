@@ -87,8 +87,8 @@ internal static class HealthCommand
     {
         var started = Stopwatch.GetTimestamp();
         for (var shown = ""; ; )
-{
-var checks = await run();
+        {
+            var checks = await run();
             if (checks.All(check => check.IsHealthy) || Stopwatch.GetElapsedTime(started) + WaitInterval > timeout)
                 return checks;
             var failing = string.Join(", ", checks.Where(check => !check.IsHealthy).Select(check => check.Area));
