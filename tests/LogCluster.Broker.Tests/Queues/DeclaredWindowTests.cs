@@ -256,9 +256,6 @@ public sealed class DeclaredWindowTests
 
         private void Purge()
         {
-            // As the driver does, so that no message that was claimed early ends with the backlog.
-            while (_window.HasEarlyRecords && _window.NextOffset < _log.Count)
-                _window.Admit(new(_window.NextOffset, SourceBatch.None, _log[(int)_window.NextOffset].Facts));
             _window.Purge();
             Ready.ToList().ForEach(message => message.IsOpen = false);
             Store();

@@ -48,6 +48,9 @@ internal abstract class Backlog
     /// <summary>Archives all its records below an offset. Returns their number.</summary>
     public abstract long DropBelow(long offset);
 
+    /// <summary>Archives all its records below an offset, except the given ones, which are in ascending order.</summary>
+    public abstract void Purge(long endOffset, IReadOnlyList<OpenRecord> kept);
+
     /// <summary>Ends a record that it may still contain.</summary>
     public abstract void Finish(StateRange done);
 

@@ -179,8 +179,6 @@ public sealed class DeliveryWindow
     /// <inheritdoc cref="Backlog.HasInherited"/>
     public bool HasInherited => _backlog.HasInherited;
 
-    public bool HasEarlyRecords => _early.Count > 0;
-
     public bool HasChanges =>
         _backlog.HasChanges || Dead.HasChanges || Annotations.HasChanges || Consumers.Prepared.HasChanges || Marks?.HasChanges == true;
 
@@ -340,7 +338,9 @@ public sealed class DeliveryWindow
     {
         while (_available.First is { } record)
             Finish(record, DeliveryState.Archived);
-        OnSkipped(_backlog.DropBelow(_log.End), (0, _log.End), loss: null);
+        var early = _early.Values.Where(record => record.Offset < _log.End).OrderBy(record => record.Offset).ToList();
+        _backlog.Purge(_log.End, kept: early.FindAll(record => record.State != RecordState.Blocked));
+        early.FindAll(record => record.State == RecordState.Blocked).ForEach(Remove);
         _tally = null;
     }
 

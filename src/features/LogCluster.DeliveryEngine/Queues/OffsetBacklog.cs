@@ -75,6 +75,19 @@ internal sealed class OffsetBacklog : Backlog
         return count;
     }
 
+    public override void Purge(long endOffset, IReadOnlyList<OpenRecord> kept)
+    {
+        foreach (var record in kept)
+        {
+            _ = DropBelow(record.Offset);
+            _ = TakeNext();
+        }
+
+        _ = DropBelow(endOffset);
+        if (kept.Count > 0)
+            Rewind(kept);
+    }
+
     public override void Finish(StateRange done)
     {
         Invariant.Check(done.IsDone);

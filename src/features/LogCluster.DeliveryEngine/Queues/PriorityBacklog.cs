@@ -159,6 +159,16 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
         return count;
     }
 
+    public override void Purge(long endOffset, IReadOnlyList<OpenRecord> kept)
+    {
+        _ = DropBelow(endOffset);
+        foreach (var record in kept)
+        {
+            _passed[record.Offset] = (record.Facts.Priority, record.DeliveryCount);
+            _droppedBelow = Math.Min(_droppedBelow, record.Offset);
+        }
+    }
+
     /// <summary>
     /// Moves the cursor past the record, and so past all earlier ones of its priority, which a former leader had opened too. Release 0.10.0
     /// reads only that form. If the earlier records are too many, or were skipped by selectors, they stay in the backlog instead.

@@ -503,8 +503,6 @@ internal sealed class QueueLeader
     private Task<bool> PurgeAsync(QueueCounts counts) =>
         _store.Drive(window =>
         {
-            // The messages that channels have claimed must be in the window, or they would end with the backlog.
-            while (window.HasEarlyRecords && _store.Fill(window, new(window.AvailableCount + 1, IsForHolder: true))) { }
             window.Purge();
             counts.Messages += _router.Purge();
             return _store.StoreAsync();
