@@ -73,18 +73,26 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
         }
     }
 
-    /// <summary>Returns the resident megabytes of the first node with so many idle AMQP 1.0 connections, each with one link.</summary>
-    public async Task<double> IdleAmqp10Async(int count)
+    /// <summary>Opens idle AMQP 1.0 connections with one link each, and returns their count and the resident MB of the first node.</summary>
+    public async Task<(int Count, double Megabytes)> IdleAmqp10Async(int countMax)
     {
         using var admin = await brokers.ConnectAsync(0);
         var (queue, clients) = (AmqpShape.NewName(), new List<Amqp10Socket>());
         await admin.DeclareAsync(queue, type);
-        while (clients.Count < count)
-            clients.Add(await Amqp10Socket.ConnectAsync(brokers.Ports[0], queue, receives: clients.Count % 2 == 0));
+        try
+        {
+            while (clients.Count < countMax)
+                clients.Add(await Amqp10Socket.ConnectAsync(brokers.Ports[0], queue, receives: clients.Count % 2 == 0));
+        }
+        catch (IOException e)
+        {
+            Console.WriteLine($"The node rejected connection {clients.Count + 1}; check ulimit -Hn. {e.Message}");
+        }
+
         var megabytes = ProcessFigures.Of(brokers.ProcessIds[0]).ResidentMegabytes;
         clients.ForEach(client => client.Dispose());
         await admin.DeleteAsync(queue);
-        return megabytes;
+        return (clients.Count, megabytes);
     }
 
     /// <summary>One request at a time, to a server on the next node. The reply comes through an exclusive queue.</summary>

@@ -65,9 +65,11 @@ internal static class AmqpSuite
         foreach (var (name, brokers, type) in Enumerable.Repeat(columns, rounds).SelectMany(round => round))
             await MeasureAsync(new(brokers, type), (row, value) => figures.Add((name, row, value)));
         if (count == 1)
-            figures.Add(
-                (columns[0].Name, "10,000 idle AMQP 1.0 connections: MB", await new AmqpLoad(own, "quorum").IdleAmqp10Async(10_000))
-            );
+        {
+            var idle = await new AmqpLoad(own, "quorum").IdleAmqp10Async(10_000);
+            figures.Add((columns[0].Name, $"{idle.Count:N0} idle AMQP 1.0 connections: MB", idle.Megabytes));
+        }
+
         foreach (var (name, brokers, type) in columns.Where(column => count > 1 && column.Type == "quorum"))
             figures.Add((name, "deliveries again after a kill: s", await new AmqpLoad(brokers, type).FailOverAsync()));
 
