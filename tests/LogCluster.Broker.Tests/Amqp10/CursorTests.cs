@@ -14,10 +14,52 @@ public sealed class CursorTests
     [InlineData(true)]
     [InlineData(false)]
     public void Acknowledgements_and_failures_beyond_the_window_survive_a_crash(bool hasPriorities) =>
-        Knob.With(
-            (name, _, real) => name.EndsWith("OpenRecordsMax", StringComparison.Ordinal) ? 200 : real,
-            () => SelectAndCrash(hasPriorities)
+        WithSmallWindow(() => SelectAndCrash(hasPriorities));
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_purge_keeps_unacknowledged_messages_beyond_the_window(bool hasPriorities) =>
+        WithSmallWindow(() =>
+        {
+            using var broker = AmqpNodes.One();
+            broker.RunAmqp(async channel =>
+            {
+                var client = await broker.OpenAmqp10Async();
+                await (await client.SenderAsync(hasPriorities ? "jobs" : await channel.DeclareAsync("jobs"))).SendNumbersAsync(1_000);
+                var holder = await client.AttachAsync(JmsSource("jobs", "n % 400 = 5"));
+                await holder.FlowAsync(10, drains: true);
+
+                Assert.Equal(997, (await channel.CallAsync("queue.purge", "jobs")).Number("messages"));
+
+                holder.Settle(holder.Deliveries.ElementAt(1), Descriptor.Accepted);
+                await holder.DetachAsync();
+                Assert.Equal(2, await channel.CountAsync("jobs"));
+            });
+            broker.Kill();
+            broker.Start();
+            broker.RunAmqp(async channel => Assert.Equal(["5", "805"], await channel.DrainAsync("jobs")));
+        });
+
+    [Fact]
+    public void A_long_selector_is_charged_until_its_link_closes() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var budgets = broker.Node.Budgets!;
+                var link = await client.AttachAsync(JmsSource("jobs", $"n = {string.Join('+', new int[15_000])}"));
+                Assert.Empty(await link.TakeAsync());
+                Assert.All([budgets.AmqpObjects, budgets.Queues], budget => Assert.InRange(budget.UsedBytes, 3_000_000, 4_000_000));
+
+                await link.DetachAsync();
+                await broker.Delay(Amqp10Nodes.Moment);
+
+                Assert.All([budgets.AmqpObjects, budgets.Queues], budget => Assert.InRange(budget.UsedBytes, 0, 500_000));
+            }
         );
+
+    private static void WithSmallWindow(Action test) =>
+        Knob.With((name, _, real) => name.EndsWith("OpenRecordsMax", StringComparison.Ordinal) ? 200 : real, test);
 
     private static void SelectAndCrash(bool hasPriorities)
     {

@@ -206,6 +206,33 @@ public sealed class SubscriptionTests
         });
     }
 
+    [Fact]
+    public void Oversized_client_ids_names_and_selectors_are_rejected() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var text = new string('é', 17_000);
+                Assert.Equal("Close amqp:invalid-field", await broker.OpenAmqp10Async(clientId: text).ErrorAsync());
+                Assert.Equal("Detach amqp:invalid-field", await DurableAsync(client, name: text).ErrorAsync());
+                Assert.Equal("Detach amqp:invalid-field", await DurableAsync(client, $"s = '{text}'").ErrorAsync());
+                Assert.Equal("Detach amqp:invalid-field", await client.AttachAsync(JmsSource("jobs", $"s = '{text}'")).ErrorAsync());
+            }
+        );
+
+    [Fact]
+    public void A_message_that_is_too_costly_to_route_names_the_subscription() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                await DurableAsync(await broker.OpenAmqp10Async(clientId: "shop"), $"s LIKE '%{new string('a', 9_000)}b%'");
+                var properties = Described(Descriptor.ApplicationProperties, new Table { ["s"] = new string('a', 50_000) });
+
+                var outcome = await (await TopicAsync(client)).SendAsync(Message("costly", properties));
+
+                Assert.Contains("amq.sub.shop.audit", outcome[0][1].Text);
+            }
+        );
+
     private static Task<Amqp10Link> TopicAsync(Amqp10Client client) =>
         client.AttachAsync(Composite(Descriptor.Target, ["prices", .. new object?[5], "topic"]));
 

@@ -20,8 +20,18 @@ public sealed class RoutingWork(long stepsMax)
     /// <summary>The steps beyond those that any message may take; see <see cref="RoutingThrottle"/>.</summary>
     public long ChargedSteps => Math.Max(0, _steps - FreeSteps);
 
+    /// <summary>The filter that has taken the most steps, for error messages; null if none has run.</summary>
+    public (object? Filter, long Steps) Costliest { get; private set; }
+
     /// <summary>False if the caller must stop instead.</summary>
     public bool TrySpend(long steps) => (_steps += steps) <= stepsMax;
+
+    /// <summary>The same for the evaluation of a filter.</summary>
+    public bool TrySpend(long steps, object filter)
+    {
+        Costliest = steps > Costliest.Steps ? (filter, steps) : Costliest;
+        return TrySpend(steps);
+    }
 
     /// <summary>The same for reading a key or headers of this size.</summary>
     public bool TryRead(int bytes) => TrySpend(1 + (bytes / ReadCostDivisor));

@@ -250,7 +250,8 @@ internal sealed class ChannelPublisher
             routed.Queues.RemoveAll(IsOwnNoLocal);
         if (work.IsExceeded)
             throw AmqpException.Precondition(
-                $"the message is too costly to route from {exchange}; use fewer or shorter keys, or simpler selectors"
+                $"the message is too costly to route from {exchange}; "
+                    + (work.Costliest.Filter is { } queue ? $"{queue} has the costliest selector" : "use fewer or shorter keys")
             );
     }
 

@@ -18,6 +18,9 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class ClientSession
 {
+    /// <summary>The estimated memory of a channel, a link or a consumer.</summary>
+    public const int ObjectBytes = 1_500;
+
     private readonly MemoryCharge _objects;
     private readonly VirtualHostPermissions _hostPermissions;
     private RequestUsage? _usage;
@@ -135,7 +138,6 @@ internal sealed class ClientSession
     /// </summary>
     public void CountObjects(int change)
     {
-        const int ObjectBytes = 1_500;
         if (change > 0 && _objects.Bytes + (change * ObjectBytes) > _objects.Budget.FreeBytes)
             throw new AmqpException(
                 ReplyCode.ResourceError,

@@ -35,7 +35,8 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
     /// <summary>The open searches, in the order in which they choose the next position.</summary>
     public List<QueueSearch> Searches { get; } = [];
 
-    public long SizeBytes => _index?.SizeBytes ?? 0;
+    public long SizeBytes =>
+        (_index?.SizeBytes ?? 0) + Searches.Sum(search => (long)MessageSelector.MemoryBytesOf(search.Selector?.Text ?? ""));
 
     /// <summary>Returns the monotonic time at which another step has work, which may be in the past.</summary>
     public long NextDueMs()

@@ -20,6 +20,9 @@ internal sealed class CursorConsumers
     /// <summary>The unused cursors that are retained, because a polling client reopens the same selector for each message.</summary>
     private const int IdleSearchesMax = 16;
 
+    /// <summary>The longest selector whose unused cursor is retained, since no link is charged for its memory.</summary>
+    private const int IdleSelectorLengthMax = 500;
+
     private readonly DeliveryWindow _window;
     private readonly ConsumerScheduler _turns;
     private readonly AmqpFailpoints _failpoints;
@@ -99,7 +102,7 @@ internal sealed class CursorConsumers
         if (--search.ConsumerCount > 0)
             return;
         var idle = _scanner.Searches.FindAll(other => other.ConsumerCount == 0);
-        if (!search.IsShared || search.Selector?.CorrelationId is not null)
+        if (!search.IsShared || search.Selector is { CorrelationId: not null } or { Text.Length: > IdleSelectorLengthMax })
             Close(search);
         else if (idle.Count > IdleSearchesMax)
             Close(idle[0]);

@@ -22,6 +22,7 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     private readonly ChannelConsumers _consumers;
     private readonly MemoryCharge _memory;
     private ReplyConsumer? _replies;
+    private int _selectorObjects;
     private (string Exchange, string Key)? _topic;
 
     public LinkConsumer(QueueConnection connection, IConsumerOwner owner)
@@ -57,6 +58,10 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     /// <param name="selector">A JMS selector; empty for all messages.</param>
     public async Task OpenAsync(LinkAddress source, ConsumerOptions options, string selector, bool browses)
     {
+        CheckSelector(selector);
+        var objects = MessageSelector.MemoryBytesOf(selector) / ClientSession.ObjectBytes;
+        Session.CountObjects(objects);
+        _selectorObjects = objects;
         await Session.WaitForTurnAsync();
         if (RouteOf(source).Exchange.Length > 0)
         {
@@ -64,7 +69,6 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
             return;
         }
 
-        CheckSelector(selector);
         _ = Session.FindQueue(source.Name, AclOperation.Read);
         if (source.Kind == AddressKind.AutoCreatedQueue)
             await new QueueOperations(Session).AutoCreateAsync(source.Name);
@@ -78,6 +82,7 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         const int RetryPauseMs = 200;
         await Session.WaitForTurnAsync();
         CheckSelector(subscription.Selector);
+        Subscription.CheckLength("subscription name", subscription.Name);
         _topic = RouteOf(new(AddressKind.Topic, subscription.Topic));
         Authorize();
         if (!subscription.IsPrivate && _topic.Value.Exchange != Subscription.Exchange)
@@ -163,6 +168,8 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     {
         _replies?.End();
         _memory.Set(0);
+        Session.CountObjects(-_selectorObjects);
+        _selectorObjects = 0;
         // A close by the broker must flag messages as redelivered, but repeated restarts must not use up their delivery limit.
         foreach (var delivery in _consumers.Unsettled.All.Where(one => Session.IsForced && one.HasFailedBefore).ToList())
             _consumers.Settle(delivery, Settlement.Returned);
@@ -171,6 +178,7 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
 
     private static void CheckSelector(string selector)
     {
+        Subscription.CheckLength("selector", selector);
         try
         {
             _ = MessageSelector.Parse(selector);

@@ -4,6 +4,7 @@ using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Protocols;
 
@@ -267,6 +268,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
 
     private async Task OpenAsync()
     {
+        Subscription.CheckLength("client id", Session.ClientId);
         await Session.Admission.OpenAsync();
         await Session.WaitForTopologyAsync();
         await new ExchangeOperations(Session).DeclareStandardAsync();

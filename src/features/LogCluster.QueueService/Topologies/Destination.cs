@@ -122,7 +122,11 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     public override long MemoryBytes =>
         base.MemoryBytes
         + 3_000
-        + (Subscription is { } known ? (50L * known.Selector.Length) + (4L * (known.Name.Length + known.ClientId.Length)) : 0);
+        + (
+            Subscription is { } known
+                ? MessageSelector.MemoryBytesOf(known.Selector) + (4L * (known.Name.Length + known.ClientId.Length))
+                : 0
+        );
 
     /// <summary>
     /// Returns whether the queue's subscription wants a routed message. A wildcard must not bypass the subscriber's topic permission.
@@ -131,7 +135,7 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
         (
             RouteOwner.CallerOf(record.Owner) is not { } subscriber
             || new AmqpAccess(authorizer, subscriber, "a subscription").PermitsKey(PermissionKind.Read, source, key)
-        ) && (Selector is null || (Selector.Matches(message) is var matches && work.TrySpend(message.Steps) && matches));
+        ) && (Selector is null || (Selector.Matches(message) is var matches && work.TrySpend(message.Steps, this) && matches));
 
     public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -32,6 +33,16 @@ public sealed record Subscription(string ClientId, string Name, bool IsDurable, 
     /// <summary>Returns whether a name is that of a subscription's queue or dead-letter queue.</summary>
     internal static bool OwnsName(string queue) =>
         queue.StartsWith(DurablePrefix, StringComparison.Ordinal) || queue.StartsWith(NonDurablePrefix, StringComparison.Ordinal);
+
+    /// <summary>Throws <see cref="AmqpException"/> if a client id, name or selector exceeds a string of the internal protocols.</summary>
+    internal static void CheckLength(string field, string text)
+    {
+        if (Encoding.UTF8.GetByteCount(text) > short.MaxValue)
+            throw new AmqpException(ReplyCode.PreconditionFailed, $"the {field} is longer than {short.MaxValue} bytes")
+            {
+                Condition = "amqp:invalid-field",
+            };
+    }
 
     internal static Subscription? Of(QueueRecord queue) =>
         queue.Subscription is { } stored

@@ -15,6 +15,9 @@ public sealed class MessageSelector
     /// <summary>The correlation id that every matching message has, which lets a queue use an index; null if there is none.</summary>
     public string? CorrelationId => _root.CorrelationId;
 
+    /// <summary>Estimates the most memory that a selector uses once it is parsed.</summary>
+    public static int MemoryBytesOf(string text) => 100 * text.Length;
+
     /// <summary>Parses a selector, and returns null if it is blank.</summary>
     /// <exception cref="FormatException">The selector is invalid. The message gives the position, counted from 1.</exception>
     public static MessageSelector? Parse(string? text) => string.IsNullOrWhiteSpace(text) ? null : new(text);
