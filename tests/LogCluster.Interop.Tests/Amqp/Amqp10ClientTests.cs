@@ -246,6 +246,27 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     }
 
     [Fact]
+    public async Task Health_requires_no_owner_for_delivery_delays()
+    {
+        await using var own = await AmqpNodes.StartAsync(
+            1,
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:ANONYMOUS"
+        );
+        var connection = await Connection.Factory.CreateAsync(new Address(own.UriOf(1)));
+        using var message = new Message("later")
+        {
+            MessageAnnotations = new() { [new Symbol("x-opt-delivery-time")] = DateTimeOffset.UtcNow.AddHours(1).ToUnixTimeMilliseconds() },
+        };
+        await new SenderLink(new Session(connection), "out", "reminders").SendAsync(message);
+        await connection.CloseAsync();
+
+        var health = await new Tool(Executables.Logctl, "-b", own.Brokers.Bootstrap, "health").TryAsync();
+
+        Assert.Contains("delivers on time", health.Output);
+    }
+
+    [Fact]
     public Task A_RabbitMQ_client_fails_to_connect_to_a_missing_virtual_host() =>
         Assert
             .ThrowsAnyAsync<Exception>(() =>

@@ -28,7 +28,13 @@ internal static class ExchangeChecks
                 problems.Add(new Finding.CronsOwnerless(exchange.Topic.Name, status.OwnerlessCrons));
         }
 
-        problems.AddRange(await OwnerChecks.RunAsync(admin, exchanges.Select(exchange => ResourceName.Topic(exchange.Topic.Name))));
+        var owners = await OwnerChecks.RunAsync(admin, exchanges.Select(exchange => ResourceName.Topic(exchange.Topic.Name)));
+
+        // The topic of a delayed AMQP exchange needs no owner, because its publishers are authorized and charged.
+        var ownerless = owners.OfType<Finding.Ownerless>().Select(finding => finding.Work.Name);
+        foreach (var setting in await admin.Configs.ReadTopicsAsync(ownerless.ToList(), MigrationCheck.AmqpQueueKey))
+            owners.RemoveAll(finding => setting.Value.Length > 0 && (finding as Finding.Ownerless)?.Work.Name == setting.Topic);
+        problems.AddRange(owners);
 
         return (exchanges.Count == 0 ? null : new Finding.ExchangesOnTime(exchanges.Count), problems);
     }

@@ -11,7 +11,7 @@ public static class MigrationCheck
     private const sbyte DefaultSource = 5;
     private const string AmqpTopology = "__amqp_topology";
     private const string ShareStates = "__share_group_state";
-    private const string AmqpQueueKey = "amqp.queue.id";
+    internal const string AmqpQueueKey = "amqp.queue.id";
     private const string PlugInKey = "remote.log.storage.manager.class.name";
 
     private static readonly string[] OwnGroupKeys =
