@@ -76,6 +76,29 @@ public sealed class AuthorizationTests : RabbitUserFixture
         });
     }
 
+    [Theory]
+    [InlineData("^jobs", """{"message-ttl":5000}""", 1)]
+    [InlineData("DLQ$", """{"message-ttl":5000}""", 0)]
+    [InlineData("^jobs", """{"dead-letter-exchange":"typo"}""", 1)]
+    public void Only_a_policy_that_names_the_dead_letter_queue_discards_poison_messages(string pattern, string definition, int keptCount)
+    {
+        Connect(All);
+        Expect(201, "admin", "PUT policies/bank/limits", $$"""{"pattern":"{{pattern}}","definition":{{definition}} }""");
+        Node.Broker.Run(async () =>
+        {
+            var worker = await _client.ReceiverAsync("jobs");
+            await (await _client.SenderAsync("jobs")).SendAsync("poison");
+            worker.Settle(await worker.NextAsync(), Descriptor.Rejected);
+            await Node.Broker.Delay(TimeSpan.FromSeconds(15));
+        });
+        Expect(204, "admin", "DELETE policies/bank/limits");
+        Node.Broker.Run(async () =>
+        {
+            await Node.Broker.Delay(TimeSpan.FromSeconds(15));
+            Assert.Equal(keptCount, (await (await _client.ReceiverAsync("/queues/jobs.DLQ", credit: 0)).TakeAsync()).Count);
+        });
+    }
+
     [Fact]
     public void A_publish_quota_slows_the_sender_but_not_the_receiver()
     {
@@ -122,6 +145,30 @@ public sealed class AuthorizationTests : RabbitUserFixture
         });
         Expect(204, "admin", "PUT topic-permissions/bank/shop", """{"exchange":"amq.topic","write":".*","read":"^(?!prices)"}""");
         Node.Broker.Run(async () => Assert.Equal("Detach amqp:unauthorized-access", await subscriber.TakeAsync().ErrorAsync()));
+    }
+
+    [Fact]
+    public void A_subscription_follows_the_topic_permission_of_its_latest_user()
+    {
+        Connect(All);
+        Expect(201, "admin", "PUT permissions/bank/admin", All);
+        var source = JmsSource("#", isDurable: true, capabilities: "topic");
+        Amqp10Link successor = null!;
+        Node.Broker.Run(async () =>
+        {
+            var first = await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank"), "billing");
+            await first.AttachAsync(source, name: "all");
+            await first.CloseAsync();
+            successor = await (await Node.Broker.OpenAmqp10Async(new("admin", "p", "bank"), "billing")).AttachAsync(source, name: "all");
+        });
+
+        Expect(201, "admin", "PUT topic-permissions/bank/shop", """{"exchange":"amq.topic","write":".*","read":"^$"}""");
+
+        Node.Broker.Run(async () =>
+        {
+            await (await _client.SenderAsync("/exchanges/amq.topic/news")).SendAsync("news");
+            Assert.Equal(["news"], await successor.TakeAsync());
+        });
     }
 
     [Fact]

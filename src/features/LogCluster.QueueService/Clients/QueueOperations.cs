@@ -43,7 +43,9 @@ internal sealed class QueueOperations(ClientSession session)
     {
         if (session.Topology.FindQueue(session.VirtualHost, name) is { } known)
         {
-            if (known.Options.OwnDeadLetterQueue is not null)
+            if (IsNewSubscriber(known))
+                await session.ChangeAsync(OwnerChangeOf(known));
+            else if (known.Options.OwnDeadLetterQueue is not null)
                 await AdoptDeadLettersAsync(known);
             return;
         }
@@ -156,13 +158,7 @@ internal sealed class QueueOperations(ClientSession session)
             return;
         if (queue.Options.OwnDeadLetterQueue is { } own && !session.Permissions.Allows(AclOperation.Create, session.ProtectionOf(own)))
             return;
-        var change = new QueueRecord
-        {
-            Id = queue.Id,
-            Arguments = queue.Record.Arguments,
-            Name = queue.Name,
-            Owner = OwnerOf(queue),
-        };
+        var change = OwnerChangeOf(queue);
         var replaces =
             RouteOwner.IsReplaced(queue.Record.Owner, change.Owner) && session.Permissions.Allows(AclOperation.Create, queue.OwnProtection);
         if (change.Owner != queue.Record.Owner && (replaces || !MayDeadLetter(queue.Record)) && MayDeadLetter(change))
@@ -171,6 +167,23 @@ internal sealed class QueueOperations(ClientSession session)
         bool MayDeadLetter(QueueRecord record) =>
             new ForwardingRoute(queue, new(record, queue.Policy), session.Topology, Node).FindDenial() is null;
     }
+
+    /// <summary>Returns whether this user takes over a subscription, so that its own topic permission selects the messages.</summary>
+    private bool IsNewSubscriber(AmqpQueue queue) =>
+        queue.Subscription is not null
+        && RouteOwner.IsVirtualHost(OwnerOf(queue))
+        && RouteOwner.CallerOf(queue.Record.Owner)?.Principal != session.Connection.Caller.Principal
+        && session.Permissions.Allows(AclOperation.Create, queue.OwnProtection)
+        && (queue.Options.OwnDeadLetterQueue is not { } own || session.Permissions.Allows(AclOperation.Create, session.ProtectionOf(own)));
+
+    private QueueRecord OwnerChangeOf(AmqpQueue queue) =>
+        new()
+        {
+            Id = queue.Id,
+            Arguments = queue.Record.Arguments,
+            Name = queue.Name,
+            Owner = OwnerOf(queue),
+        };
 
     private string OwnerOf(AmqpQueue queue) =>
         queue.Options.OwnDeadLetterQueue is { } own

@@ -78,6 +78,8 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         if (closed is not null && targets is [])
             return (targets, $"the user who created their route to {closed} no longer has the required permission");
         targets.AddRange(entries.OfType<AmqpQueue>());
+        if (targets is [] && new QueueArguments(queue.Arguments).IsAutoCreated)
+            return (targets, $"the dead-letter exchange '{ExchangeName}' is missing, or routes them to no queue");
         var circle = options.OwnDeadLetterQueue is null ? DeadLetters.QueuesOfCircle(message) : [];
         targets.RemoveAll(target => circle.Contains(target.Name));
         return (targets, null);

@@ -30,4 +30,14 @@ internal static class AutoCreatedQueues
 
     public static bool IsValidName(string name) =>
         Encoding.UTF8.GetByteCount(DeadLetterQueueOf(name) ?? name) <= byte.MaxValue && !name.AsSpan().ContainsAny('\r', '\n');
+
+    /// <summary>
+    /// Returns whether a matching policy applies. A TTL or length limit for <c>^orders</c> must not discard the messages of orders.DLQ, so
+    /// a dead-letter queue accepts only operator policies, and patterns that name it.
+    /// </summary>
+    public static bool Accepts(AmqpQueue queue, AmqpPolicy policy) =>
+        !new QueueArguments(queue.Arguments).IsAutoCreated
+        || DeadLetterQueueOf(queue.Name) is not null
+        || policy.Record.IsOperator
+        || policy.Record.Pattern.Contains("DLQ", StringComparison.Ordinal);
 }

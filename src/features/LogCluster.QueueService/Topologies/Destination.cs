@@ -139,7 +139,7 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {
-        base.Follow(matching);
+        base.Follow([.. matching.Where(policy => AutoCreatedQueues.Accepts(this, policy))]);
         Options = new(record, Policy, OperatorPolicy);
     }
 
