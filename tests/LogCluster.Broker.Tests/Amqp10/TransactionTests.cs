@@ -8,6 +8,8 @@ namespace LogCluster.Broker.Tests.Amqp10;
 
 public sealed class TransactionTests
 {
+    private const string Prices = "/exchanges/amq.topic/prices";
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
@@ -82,6 +84,36 @@ public sealed class TransactionTests
                 Assert.Equal(1, (await source.NextAsync()).FailureCount);
             },
             ("amqp.transaction.bytes.max", "10000")
+        );
+
+    [Fact]
+    public void A_commit_that_waits_for_a_full_subscriber_blocks_no_other_queue() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var subscriber = await client.AttachAsync(JmsSource("prices", capabilities: "topic"));
+                var (topic, queue) = (await client.SenderAsync(Prices), await client.SenderAsync("out"));
+                var memory = broker.Node.Budgets!.AmqpTemporary;
+                memory.Charge(memory.FreeBytes - 100_000);
+                Task<string?> committing;
+                do
+                {
+                    await channel.DrainAsync("out");
+                    var transaction = await DeclareAsync(client);
+                    await transaction.SendAsync(queue, "entry");
+                    for (var i = 0; i < 20; i++)
+                        await transaction.SendAsync(topic, "price");
+                    committing = transaction.DischargeAsync();
+                    await broker.Delay(Amqp10Nodes.Moment);
+                } while (committing.IsCompleted && await committing is null);
+
+                await channel.FillAsync("out", "not blocked");
+                Assert.Equal(["not blocked"], await channel.DrainAsync("out"));
+
+                await subscriber.TakeAsync();
+                Assert.Null(await committing);
+                Assert.Equal(["entry"], await channel.DrainAsync("out"));
+            }
         );
 
     [Fact]

@@ -59,7 +59,7 @@ internal sealed class CommitWriter(
         return true;
     }
 
-    /// <summary>Makes a queue leader prepare its settlements and stage its messages.</summary>
+    /// <summary>Makes a queue leader prepare its settlements.</summary>
     public async Task PrepareAsync(ParticipantWork work)
     {
         if (work.Settled.Count > 0)
@@ -68,6 +68,11 @@ internal sealed class CommitWriter(
                 transactionalId is null ? ParticipantStep.CommitOnePhase : ParticipantStep.Prepare,
                 new() { Settled = work.Settled }
             );
+    }
+
+    /// <summary>Makes a temporary queue stage its messages. Waits while the queue is full.</summary>
+    public async Task StageAsync(ParticipantWork work)
+    {
         for (var stagedCount = 0; stagedCount < work.Staged.Count; )
         {
             var batch = work.Staged.GetRange(stagedCount, CountBatch(work.Staged.Skip(stagedCount)));

@@ -106,6 +106,9 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
 
         await node.Failpoints.BeforeCommitPhase(CommitPhase.Prepare);
         var writer = new CommitWriter(producer.TransactionalId, producer.Transactional!.Value, attempts, topology, links, node);
+
+        // Staging may wait for a slow subscriber, so it precedes the writes, which block the consumers of their queues until the outcome.
+        await plan.Participants.Values.ForEachAsync(ConcurrentPartitionsMax, writer.StageAsync);
         await plan
             .Participants.Keys.Concat(plan.Writes.Keys)
             .ForEachAsync(ConcurrentPartitionsMax, name =>
