@@ -269,6 +269,7 @@ internal sealed class ChannelPublisher
         var delayQueue = _session.FindDelayQueue() ?? throw _session.NotFound("exchange", DeliveryDelays.Exchange);
         routed.Message = DeliveryDelays.Wrap(routed.Message, routed.Queues);
         Node.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
+        routed.DelayedTargets = [.. routed.Queues];
         routed.Queues.Clear();
         routed.Queues.Add(delayQueue);
     }
@@ -327,7 +328,7 @@ internal sealed class ChannelPublisher
                 transaction.Fail("a message was unroutable: its queue was deleted, no binding matches, or its binding lacks a permission");
         }
 
-        transaction.Add(new(routed.Message, routed.Exchange, routed.Queues, routed.Replies));
+        transaction.Add(new(routed.Message, routed.Exchange, routed.Queues, routed.DelayedTargets, routed.Replies));
     }
 
     private void Send(Routed routed, (MemoryBudget, int) memory, int inboundBytes)
@@ -364,6 +365,9 @@ internal sealed class ChannelPublisher
         public AmqpMessage Message { get; set; } = Message;
 
         public List<AmqpQueue> Queues { get; } = [];
+
+        /// <summary>The queues that <see cref="Delay"/> has replaced with the delay queue.</summary>
+        public List<AmqpQueue>? DelayedTargets { get; set; }
 
         /// <summary>Whether a matching binding was skipped because its owner has lost a permission.</summary>
         public bool IsDenied { get; set; }

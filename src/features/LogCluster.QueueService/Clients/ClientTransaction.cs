@@ -75,7 +75,7 @@ public sealed class ClientTransaction
     /// <summary>Buffers a routed message, and takes its lease.</summary>
     internal void Add(EnlistedSend send)
     {
-        if (TryCharge(send.Message.MemoryBytes + ((long)send.Queues.Count * EntryBytes)))
+        if (TryCharge(send.Message.MemoryBytes + ((long)(send.Queues.Count + (send.DelayedTargets?.Count ?? 0)) * EntryBytes)))
             _sends.Add(send);
         else
             send.Message.Release();
@@ -129,18 +129,19 @@ public sealed class ClientTransaction
     private CommitPlan Plan()
     {
         var plan = new CommitPlan();
-        foreach (var (message, exchange, queues, _) in _sends)
+        foreach (var (message, exchange, queues, delayedTargets, _) in _sends)
         {
             if (exchange is not null)
                 _session.Permissions.Require(exchange, AclOperation.Write, exchange.Protection);
-            foreach (var queue in queues)
+            foreach (var queue in delayedTargets?.Concat(queues) ?? queues)
             {
                 if (exchange is null && !queue.IsDelayQueue)
                     _session.Permissions.Require(queue, AclOperation.Write, queue.DirectProtection);
-                if (_session.Topology.FindQueue(queue.Id) is not null)
-                    plan.AddSend(queue, message, Node.Image);
-                else if (exchange is null && !queue.IsInMemory)
+                var exists = _session.Topology.FindQueue(queue.Id) is not null;
+                if (!exists && exchange is null && !queue.IsInMemory)
                     throw AmqpException.Precondition($"{queue} was deleted");
+                if (exists && (delayedTargets is null || queue.IsDelayQueue))
+                    plan.AddSend(queue, message, Node.Image);
             }
         }
 
@@ -199,9 +200,11 @@ public sealed class ClientTransaction
 
 /// <summary>A routed message in a transaction.</summary>
 /// <param name="Exchange">Null for the default exchange.</param>
+/// <param name="DelayedTargets">The queues that receive the message after its delivery delay; null without a delay.</param>
 internal readonly record struct EnlistedSend(
     AmqpMessage Message,
     AmqpExchange? Exchange,
     List<AmqpQueue> Queues,
+    List<AmqpQueue>? DelayedTargets,
     List<ReplyAddress>? Replies
 );
