@@ -178,6 +178,31 @@ public sealed class TransactionTests
             }
         );
 
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_commit_ignores_acknowledgements_for_a_deleted_subscription(bool isDurable, bool sends) =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var subscriber = await client.AttachAsync(JmsSource("prices", isDurable: isDurable, capabilities: ["topic", "shared"]));
+                subscriber.Grant(1);
+                await (await client.SenderAsync(Prices)).SendAsync("price");
+                var (sender, transaction) = (await client.SenderAsync("out"), await DeclareAsync(client));
+                transaction.Settle(subscriber, await subscriber.NextAsync());
+                if (sends)
+                    await transaction.SendAsync(sender, "entry");
+                await subscriber.DetachAsync();
+                await broker.Delay(Amqp10Nodes.Moment);
+
+                Assert.Null(await transaction.DischargeAsync());
+
+                Assert.Equal(sends ? ["entry"] : [], await channel.DrainAsync("out"));
+            }
+        );
+
     [Fact]
     public void Closing_the_coordinator_rolls_back_and_XA_and_unknown_ids_are_rejected() =>
         Amqp10Nodes.Run(

@@ -138,7 +138,7 @@ public sealed class ClientTransaction
                 if (exchange is null && !queue.IsDelayQueue)
                     _session.Permissions.Require(queue, AclOperation.Write, queue.DirectProtection);
                 var exists = _session.Topology.FindQueue(queue.Id) is not null;
-                if (!exists && exchange is null && !queue.IsInMemory)
+                if (!exists && exchange is null && CommitPlan.IsRequired(queue))
                     throw AmqpException.Precondition($"{queue} was deleted");
                 if (exists && (delayedTargets is null || queue.IsDelayQueue))
                     plan.AddSend(queue, message, Node.Image);

@@ -21,6 +21,9 @@ internal sealed class CommitPlan
 
     public bool IsEmpty => Writes.Count + Participants.Count == 0;
 
+    /// <summary>Returns whether deleting a queue fails the commit. Temporary queues and subscriptions are deleted routinely.</summary>
+    public static bool IsRequired(AmqpQueue queue) => queue is { IsInMemory: false, Subscription: null };
+
     public void AddSend(AmqpQueue queue, AmqpMessage message, MetadataImage image)
     {
         var (count, bodyBytes) = Totals.GetValueOrDefault(queue.Id);

@@ -94,7 +94,7 @@ internal sealed class CommitWriter(
         var error = await attempts.RetryAsync(queue, async () =>
         {
             if (topology.FindQueue(queue.Id) is null || queue.IsLost(node.Image))
-                return queue.IsInMemory ? ErrorCode.None : throw attempts.Fail($"{queue} was deleted");
+                return CommitPlan.IsRequired(queue) ? throw attempts.Fail($"{queue} was deleted") : ErrorCode.None;
             var leader = queue.LeaderOf(work.Partition, node);
             await links.WaitForRoomAsync(peer => peer == leader);
             var call = new ParticipantCall
