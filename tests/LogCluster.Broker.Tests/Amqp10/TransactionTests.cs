@@ -1,4 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
@@ -225,6 +226,29 @@ public sealed class TransactionTests
                 );
                 transaction.Settle(source, await source.NextAsync());
                 Assert.Equal("End amqp:transaction:unknown-id", await source.ErrorAsync());
+            }
+        );
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Only_coordinated_commits_have_a_range_limit(bool isCoordinated) =>
+        Amqp10Nodes.Run(
+            async (_, client, _) =>
+            {
+                const int Count = 2 * (PreparedSettlements.RangesMax + 1);
+                await (await client.SenderAsync("in")).SendNumbersAsync(Count);
+                var (source, transaction) = (await client.ReceiverAsync("in", Count), await DeclareAsync(client));
+                for (var n = 0; n < Count; n += 2)
+                {
+                    transaction.Settle(source, await source.NextAsync());
+                    await source.NextAsync();
+                }
+
+                if (isCoordinated)
+                    await transaction.SendAsync(await client.SenderAsync("out"), "entry");
+
+                Assert.Matches(isCoordinated ? "at most 20000 ranges" : "^committed$", await transaction.DischargeAsync() ?? "committed");
             }
         );
 

@@ -49,12 +49,14 @@ public sealed class PreparedSettlements
     /// <summary>Prepares all settlements of a transaction, or none. A repeated call succeeds.</summary>
     /// <param name="settlements">Each is accepted or rejected.</param>
     /// <param name="isOwn">Returns whether the holder of an offset is the consumer that settles it.</param>
+    /// <param name="isOnePhase">Whether <see cref="CommitOnePhase"/> follows at once, so that the ranges are never stored.</param>
     /// <returns>INVALID_RECORD_STATE if a record is done or has another holder; RECORD_LIST_TOO_LARGE beyond the range limit.</returns>
     public ErrorCode Prepare(
         string transactionalId,
         (long Id, short Epoch) producer,
         IReadOnlyList<(long Offset, Settlement Outcome)> settlements,
-        Func<long, Holder, bool> isOwn
+        Func<long, Holder, bool> isOwn,
+        bool isOnePhase
     )
     {
         HasChanges = true;
@@ -73,7 +75,7 @@ public sealed class PreparedSettlements
         }
 
         var ranges = RangesOf(settlements);
-        if (ranges.Count + All.Sum(other => other.Ranges.Count) > RangesMax)
+        if (!isOnePhase && ranges.Count + All.Sum(other => other.Ranges.Count) > RangesMax)
             return ErrorCode.RecordListTooLarge;
         Hold(
             new()

@@ -83,10 +83,11 @@ internal sealed class TransactionParticipant(
         var producer = (call.ProducerId, call.ProducerEpoch);
         var owners = call.Settled.Select(settled => (settled.Offset, settled.Attachment)).ToHashSet();
         var settlements = call.Settled.ConvertAll(settled => (settled.Offset, (Settlement)settled.Outcome));
+        var isOnePhase = call.Step == (sbyte)ParticipantStep.CommitOnePhase;
         return store.Drive(window =>
         {
-            var error = window.Consumers.Prepared.Prepare(call.TransactionalId, producer, settlements, IsOwn);
-            if (error == ErrorCode.None && call.Step == (sbyte)ParticipantStep.CommitOnePhase)
+            var error = window.Consumers.Prepared.Prepare(call.TransactionalId, producer, settlements, IsOwn, isOnePhase);
+            if (error == ErrorCode.None && isOnePhase)
                 consumers.Meter.Add(QueueEvent.Ack, window.Consumers.Prepared.CommitOnePhase(producer));
             else if (error == ErrorCode.None)
                 Track(producer, call.TransactionalId);
