@@ -142,6 +142,27 @@ public sealed class TransactionTests
             }
         );
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_commit_reserves_memory_only_for_non_durable_subscribers(bool isDurable) =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                List<Amqp10Link> subscribers = [];
+                for (var i = 0; i < 10; i++)
+                    subscribers.Add(await client.AttachAsync(JmsSource("prices", isDurable: isDurable, capabilities: "topic")));
+                var (memory, transaction) = (broker.Node.Budgets!.AmqpTemporary, await DeclareAsync(client));
+                memory.Charge(memory.FreeBytes - 500_000);
+                await transaction.SendAsync(await client.SenderAsync(Prices), new('x', 100_000));
+
+                Assert.Matches(isDurable ? "^committed$" : "no memory for its copy", await transaction.DischargeAsync() ?? "committed");
+
+                foreach (var subscriber in subscribers)
+                    Assert.Equal(isDurable ? 1 : 0, (await subscriber.TakeAsync()).Count);
+            }
+        );
+
     [Fact]
     public void A_commit_fails_if_another_consumer_has_received_its_message() =>
         Amqp10Nodes.Run(

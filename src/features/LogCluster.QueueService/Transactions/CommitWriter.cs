@@ -119,7 +119,7 @@ internal sealed class CommitWriter(
                 ErrorCode.InvalidRecordState => $"a message of {queue} was delivered again or removed before the commit",
                 ErrorCode.RecordListTooLarge =>
                     $"{queue} can prepare at most {PreparedSettlements.RangesMax} ranges of consecutive messages; commit more often",
-                _ => $"{queue} is temporary, and has no memory for the messages",
+                _ => $"{queue} is temporary, and has no memory for its copy of the messages; commit more often, or use durable queues",
             }
         );
     }
