@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Coordinators.Transactions;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation.Amqp;
@@ -43,6 +44,36 @@ public sealed class TransactionRecoveryTests
             // This is less than the transaction timeout, so only the fencing can have aborted the transaction.
             await cluster.Delay(TimeSpan.FromSeconds(15));
             await ExpectAsync(await cluster.OpenAmqpAsync(survivorId), isCommitted: !losesClient || phase == CommitPhase.Complete);
+        });
+        Assert.Empty(cluster.Failures);
+    }
+
+    [Theory]
+    [InlineData(CommitPhase.Complete, false)]
+    [InlineData(CommitPhase.Complete, true)]
+    [InlineData(CommitPhase.Decide, true)]
+    public void Participants_receive_the_outcome_when_the_producer_epoch_overflows(CommitPhase phase, bool crashes)
+    {
+        var gate = new PhaseGate(phase);
+        using var cluster = Start(gate, Transaction.EpochMax);
+        cluster.Run(async () =>
+        {
+            _ = await gate.SuspendAsync(cluster, 2);
+            int[] crashed = crashes ? [1, 2, 3] : [];
+            Array.ForEach(crashed, id => cluster.Machine(id).Crash(powerLoss: true));
+            gate.Open();
+            await Task.WhenAll(crashed.Select(cluster.Begin));
+            await cluster.Delay(TimeSpan.FromSeconds(15));
+            var channel = await cluster.OpenAmqpAsync(1);
+            await ExpectAsync(channel, isCommitted: phase == CommitPhase.Complete);
+
+            await channel.FillAsync("in", "a", "b");
+            Assert.Null(await TransferAsync(await cluster.OpenAmqp10Async(2), count: 2));
+
+            // A participant that has missed a commit would requeue its message after the transaction timeout.
+            await cluster.Delay(TimeSpan.FromMinutes(1));
+            Assert.Empty(await channel.DrainAsync("in"));
+            Assert.Equal(["a", "b"], await channel.DrainAsync("out"));
         });
         Assert.Empty(cluster.Failures);
     }
@@ -121,7 +152,7 @@ public sealed class TransactionRecoveryTests
     public void A_restore_aborts_a_prepared_transaction()
     {
         var gate = new PhaseGate(CommitPhase.Decide);
-        using var source = Start(gate, ("logcluster.backup.url", BackedUpCluster.Address));
+        using var source = Start(gate, config: ("logcluster.backup.url", BackedUpCluster.Address));
         source.Run(async () =>
         {
             _ = await gate.SuspendAsync(source, 2);
@@ -168,7 +199,7 @@ public sealed class TransactionRecoveryTests
     }
 
     /// <summary>Starts three nodes that have committed one transaction, and have one order waiting.</summary>
-    private static TestCluster Start(PhaseGate gate, params (string, string)[] config)
+    private static TestCluster Start(PhaseGate gate, short firstEpoch = 0, params (string, string)[] config)
     {
         var cluster = TestCluster.Unstarted(
             3,
@@ -180,6 +211,7 @@ public sealed class TransactionRecoveryTests
                 .. config,
             ]
         );
+        cluster.FirstProducerEpoch = firstEpoch;
         cluster.Amqp = new() { BeforeCommitPhase = gate.PassAsync };
         cluster.Run(() => Task.WhenAll(Enumerable.Range(1, 3).Select(cluster.Begin)));
         cluster.RunAmqp(1, async channel =>

@@ -97,6 +97,9 @@ internal sealed class TestCluster : IDisposable
     /// <summary>The queue service failpoints of the nodes that start from now on.</summary>
     public AmqpFailpoints Amqp { get; set; } = AmqpFailpoints.None;
 
+    /// <summary>The first producer epoch of each transactional id, on the nodes that start from now on.</summary>
+    public short FirstProducerEpoch { get; set; }
+
     public SimulatedBucket Bucket => World.Bucket;
 
     /// <summary>Called for each image before a node applies it.</summary>
@@ -137,6 +140,7 @@ internal sealed class TestCluster : IDisposable
                 Gateway = Gateway,
                 Backup = Backup,
                 Amqp = Amqp,
+                Transactions = settings => settings with { FirstEpoch = FirstProducerEpoch },
                 Published = image =>
                 {
                     Image = image;
