@@ -255,17 +255,14 @@ public sealed class TransactionTests
     [InlineData(false)]
     public void Only_coordinated_commits_have_a_range_limit(bool isCoordinated) =>
         Amqp10Nodes.Run(
-            async (_, client, _) =>
+            async (_, client, channel) =>
             {
-                const int Count = 2 * (PreparedSettlements.RangesMax + 1);
-                await (await client.SenderAsync("in")).SendNumbersAsync(Count);
+                const int Count = PreparedSettlements.RangesMax + 1;
+                await (await client.SenderAsync(await channel.DeclareAsync("in"))).SendNumbersAsync(Count);
                 var (source, transaction) = (await client.ReceiverAsync("in", Count), await DeclareAsync(client));
-                for (var n = 0; n < Count; n += 2)
-                {
-                    transaction.Settle(source, await source.NextAsync());
-                    await source.NextAsync();
-                }
-
+                await source.UntilAsync(() => source.Deliveries.Count == Count);
+                for (var n = 0; n < Count; n++)
+                    transaction.Settle(source, source.Deliveries.Dequeue(), n % 2 == 0 ? Descriptor.Accepted : Descriptor.Rejected);
                 if (isCoordinated)
                     await transaction.SendAsync(await client.SenderAsync("out"), "entry");
 
