@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
@@ -203,6 +204,17 @@ public sealed class SubscriptionTests
             var shop = await target.OpenAmqp10Async(1, "shop");
             await (await TopicAsync(shop)).SendNumbersAsync(4);
             Assert.Equal(["2", "1", "1", "2", "3"], await (await DurableAsync(shop, "n > 0")).TakeAsync());
+
+            var alone = await target.RestoreAsync(
+                new()
+                {
+                    Scope = RestoreScope.Queue,
+                    Name = "amq.sub.shop.audit",
+                    NewName = "copy",
+                    Address = BackedUpCluster.Everything().Address,
+                }
+            );
+            BackedUpCluster.ExpectSentence(alone.Notes, "delivery delay are not restored");
         });
     }
 

@@ -234,7 +234,21 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         else if (item.State != RestoreState.Failed)
             ReportConflict(item);
         if (Selection.Scope == RestoreScope.Queue && item.State == RestoreState.Pending)
-            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "outstanding message")}.");
+            DescribeBacklog(saved);
+    }
+
+    private void DescribeBacklog(QueueRecord queue)
+    {
+        plan.Report.Notes.Add($"At that time {queue.Name} had up to {Plural.Of(CountOpen(queue), "outstanding message")}.");
+        if (
+            Selection.Definitions.Queues.Any(other =>
+                (other.VirtualHost, other.DelayedExchange) == (queue.VirtualHost, DeliveryDelays.Exchange)
+            )
+        )
+            plan.Report.Notes.Add(
+                $"Warning: messages with a JMS delivery delay are not restored with {queue.Name}, because they wait in the exchange "
+                    + $"{DeliveryDelays.Exchange}. To recover them, run logctl restore all in an empty cluster."
+            );
     }
 
     private long CountOpen(QueueRecord queue)
