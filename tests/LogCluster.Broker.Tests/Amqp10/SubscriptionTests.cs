@@ -214,7 +214,7 @@ public sealed class SubscriptionTests
                     Address = BackedUpCluster.Everything().Address,
                 }
             );
-            BackedUpCluster.ExpectSentence(alone.Notes, "delivery delay are not restored");
+            BackedUpCluster.ExpectSentence(alone.Differences, "delivery delay are not restored");
         });
     }
 

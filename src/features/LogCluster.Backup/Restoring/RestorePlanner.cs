@@ -245,8 +245,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                 (other.VirtualHost, other.DelayedExchange) == (queue.VirtualHost, DeliveryDelays.Exchange)
             )
         )
-            plan.Report.Notes.Add(
-                $"Warning: messages with a JMS delivery delay are not restored with {queue.Name}, because they wait in the exchange "
+            plan.AddDifferences(
+                $"Any messages with a JMS delivery delay are not restored with {queue.Name}, because they wait in the exchange "
                     + $"{DeliveryDelays.Exchange}. To recover them, run logctl restore all in an empty cluster."
             );
     }
