@@ -18,6 +18,9 @@ public class MoveQueue {
                 source.acknowledge(); // The message is now durable at the target.
             }
             System.out.println("moved: " + count);
+            if (count == 0) {
+                throw new JMSException("No message arrived. Check the queue name, and stop its other consumers.");
+            }
         }
     }
 }
