@@ -78,6 +78,7 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
         receiver.Accept(await receiver.ReceiveAsync(Wait.DefaultTimeout));
 
         Assert.Contains("no consumer's selector matches", await Logctl("queues describe numbers").OutputAsync());
+        Assert.Contains("n = 598", await Logctl("queues consumers numbers").OutputAsync());
         await session.Connection.CloseAsync();
         var shown = await Logctl("queues peek numbers --selector n>597").OutputAsync();
         Assert.Equal([599], Enumerable.Range(100, 500).Where(n => shown.Contains($"body{n}", StringComparison.Ordinal)));
@@ -227,6 +228,7 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
         await Wait.UntilAsync(async () =>
             (await Logctl("queues peek stock.DLQ -o json").TryAsync()).Output.Contains("refill", StringComparison.Ordinal)
         );
+        Assert.Contains("are in the queue stock.DLQ", (await Logctl("queues redrive stock --execute").TryAsync()).Errors);
         await Logctl("queues redrive stock.DLQ --execute").RunAsync();
         using var again = await receiver.ReceiveAsync(Wait.DefaultTimeout);
         Assert.Equal((12, "refill"), (((Map)again.Body)["boxes"], again.Properties.Subject));

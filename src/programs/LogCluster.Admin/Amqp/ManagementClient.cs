@@ -213,6 +213,7 @@ public sealed class ManagementClient(Cluster cluster)
             Connection = $"{row["channel_details"]!["connection_name"]}",
             Prefetch = (int)row["prefetch_count"]!,
             Acknowledges = (bool)row["ack_required"]!,
+            Selector = (row["arguments"] as JsonObject)?["selector"]?.ToString(),
         };
 
     private static AmqpConnectionRow ConnectionOf(JsonNode row) =>
@@ -383,6 +384,9 @@ public sealed record QueueConsumer(string Id, string Client)
     public int? Prefetch { get; init; }
 
     public bool Acknowledges { get; init; } = true;
+
+    /// <summary>The beginning of its JMS selector; null without one.</summary>
+    public string? Selector { get; init; }
 }
 
 /// <summary>The topic and the group of a durable queue.</summary>

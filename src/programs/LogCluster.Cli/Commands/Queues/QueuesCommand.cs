@@ -203,11 +203,19 @@ internal static class QueuesCommand
         {
             var queue = await named.RequireAsync(context);
             using (
-                var rows = context.List("No consumers are visible to your user.", "consumer", "client", "prefetch", "acks", "connection")
+                var rows = context.List(
+                    "No consumers are visible to your user.",
+                    "consumer",
+                    "client",
+                    "prefetch",
+                    "acks",
+                    "connection",
+                    "selector"
+                )
             )
             {
                 foreach (var one in queue.Consumers)
-                    rows.Write(one.Id, one.Client, one.Prefetch, one.Acknowledges, one.Connection);
+                    rows.Write(one.Id, one.Client, one.Prefetch, one.Acknowledges, one.Connection, one.Selector);
             }
 
             if (queue.Diagnosed is { Verdict.IsProblem: true } && queue.Consumers is [{ Connection: { } connection }, ..])

@@ -57,6 +57,7 @@ function Consumers({ queue }: Props) {
           ["Client", (row) => visible(row.client) + (row.connection ? ` at ${row.connection.split(" ")[0]}` : "")],
           ["Acknowledges", (row) => (row.acknowledges ? "yes" : "no")],
           ["Prefetch", (row) => (row.prefetch === 0 ? "no limit" : (row.prefetch ?? "–")), "number"],
+          ["Selector", (row) => row.selector ?? "–"],
           ["Connection", (row) => row.connection && <CloseConnection name={row.connection} />, "action"],
         ]}
       />
