@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
@@ -48,6 +49,39 @@ public sealed class ExchangeCostTests : IDisposable
         Assert.Equal(0, _node.CostOfWaiting(600).Reads);
         _node.Wait(331);
         Assert.Equal(3_000, _node.OffsetOf("t", -1));
+    }
+
+    [Fact]
+    public void Only_exchanges_with_large_messages_wait_for_each_other()
+    {
+        _node.Create("scans", ("max.message.bytes", "8000000"));
+        Create("large", "scans", ("exchange.delay.ms", "5000"), ("max.message.bytes", "8000000"));
+        Create("small", "t");
+        using (TakeLargeTurn())
+        {
+            _node.Produce("large", [new TextRecord("k", new string('x', 7_000_000))]);
+            _node.Wait(1);
+            Assert.InRange(BytesOf("large"), 0, 8_000_000);
+        }
+
+        _node.Wait(1);
+        Assert.InRange(BytesOf("large"), 14_000_000, long.MaxValue);
+        using (TakeLargeTurn())
+        {
+            _node.Produce("small", Many(1, _ => []));
+            _node.Wait(10);
+            Assert.Equal((1, 0), (_node.OffsetOf("t", -1), _node.OffsetOf("scans", -1)));
+        }
+
+        _node.Wait(1);
+        Assert.Equal(1, _node.OffsetOf("scans", -1));
+
+        AsyncLock.Releaser TakeLargeTurn()
+        {
+            AsyncLock.Releaser turn = default;
+            _node.Broker.Run(async () => turn = await _node.Broker.Node.Replicas!.Exchanges.Services.LargeTurns.AcquireAsync());
+            return turn;
+        }
     }
 
     [Fact]

@@ -29,6 +29,9 @@ internal sealed class Exchange
     /// <summary>Limits the search for pending messages among cancelled ones.</summary>
     private const int ListedEntriesMax = 200_000;
 
+    /// <summary>Tables and log reads of small messages stay below this size.</summary>
+    private const int LargeBytesMin = 4 << 20;
+
     /// <summary>Its log has the records of producers, and the store between them.</summary>
     private readonly Partition _partition;
 
@@ -65,6 +68,9 @@ internal sealed class Exchange
     /// <summary>When due messages last left the schedule, on the monotonic clock.</summary>
     private long _firedAt;
 
+    /// <summary>The last log read of this turn returned a large batch.</summary>
+    private bool _isAtLargeBatch;
+
     /// <param name="wake">Asks for another turn. Thread-safe.</param>
     public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
@@ -89,11 +95,15 @@ internal sealed class Exchange
         if (Store.IsIncomplete)
             Recount();
         _outboxes.Busy.ForEach(outbox => outbox.StartShipping());
+        NeedsLargeTurn = Store.LargestTableBytes >= LargeBytesMin;
     }
 
     public ExchangeRetention Retention { get; }
 
     public LogStore Store => _context.Store;
+
+    /// <summary>Whether the caller must hold <see cref="ExchangeServices.LargeTurns"/> during the next turn.</summary>
+    public bool NeedsLargeTurn { get; private set; }
 
     /// <summary>When the next message is due; <see cref="long.MaxValue"/> if only new records can bring work.</summary>
     public long NextDueMs => State.Position < _partition.HighWatermark.Current ? long.MaxValue : _schedule.NextMs;
@@ -120,6 +130,7 @@ internal sealed class Exchange
         var endOffset = _partition.HighWatermark.Current;
         var position = State.Position;
         _context.MustCommit = false;
+        _isAtLargeBatch = false;
         if (!hasSpace && Retention.WaitsForReading)
             _context.MustCommit |= ReadSome();
         // Messages that were unroutable come before later ones.
@@ -143,7 +154,9 @@ internal sealed class Exchange
         if (State.Position == logEndOffset && ForeignCount == foreignCount)
             State.Position = foreignCount + Store.Blobs.AppendedCount;
         _memory.Set(Store.MemoryBytes + (_source?.MemoryBytes ?? 0));
-        return mustCommit || hasStepped || State.Position > position;
+        var hasDeferredRead = _isAtLargeBatch && !NeedsLargeTurn;
+        NeedsLargeTurn = _isAtLargeBatch || Store.LargestTableBytes >= LargeBytesMin;
+        return mustCommit || hasStepped || hasDeferredRead || State.Position > position;
     }
 
     /// <summary>
@@ -281,6 +294,9 @@ internal sealed class Exchange
         {
             var read = _partition.Reading.Read(State.Position, LeaderEpoch.None, ExchangeContext.TurnBytes / 2, minOneBatch: true, true);
             using var slice = read.Slice ?? throw new IOException($"its log cannot be read at offset {State.Position}: {read.Error}");
+            _isAtLargeBatch = slice.Length >= LargeBytesMin;
+            if (_isAtLargeBatch && !NeedsLargeTurn)
+                break;
             using var bytes = new PooledBuffer(slice.Length);
             slice.CopyTo(0, bytes.Span);
             left -= slice.Length;

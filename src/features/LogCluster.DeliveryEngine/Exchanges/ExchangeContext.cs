@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Routing;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.DeliveryEngine.Store;
@@ -98,6 +99,9 @@ public sealed record ExchangeServices(
     public RoutingThrottle Throttle { get; } = new(Runtime.Time);
 
     internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
+
+    /// <summary>Serializes the turns that may handle a large message, because each makes several copies that no budget counts.</summary>
+    internal AsyncLock LargeTurns { get; } = new();
 
     /// <summary>Counts the outcomes of messages; null on a node that measures nothing.</summary>
     public ExchangeMetrics? Metrics { get; set; }

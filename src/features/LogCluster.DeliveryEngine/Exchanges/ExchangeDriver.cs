@@ -116,13 +116,19 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         _workedAt = services.Time.GetTimestamp();
         for (_watch.Mark(); IsLeading; _watch.Mark())
         {
-            var sleep = await InTurnAsync(() => Work(exchange));
+            var sleep = await (exchange.NeedsLargeTurn ? WorkAloneAsync(exchange) : InTurnAsync(() => Work(exchange)));
             await Task.Yield();
             var pause = exchange.ChargeRouting();
             if (pause > TimeSpan.Zero)
                 await _watch.PauseAsync(pause);
             await _watch.WaitAsync(sleep > pause ? sleep - pause : TimeSpan.Zero, wantsRecords: true);
         }
+    }
+
+    private async Task<TimeSpan> WorkAloneAsync(Exchange exchange)
+    {
+        using var turn = await services.LargeTurns.AcquireAsync();
+        return await InTurnAsync(() => IsLeading ? Work(exchange) : TimeSpan.Zero);
     }
 
     /// <summary>Runs a turn if the last one is replicated, and returns how long the exchange may sleep then.</summary>

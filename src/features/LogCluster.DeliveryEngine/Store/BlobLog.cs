@@ -87,8 +87,32 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
     public (T Blob, int SizeBytes, long FirstOffset)? Read<T>(long address)
         where T : class, IMessage<T>
     {
-        using var lastToFirst = new WireWriter();
-        var fragments = new List<Range>();
+        // One growing buffer would leave a pooled array of every size with each thread: 32 MiB after the largest message.
+        var fragments = new Stack<PooledBuffer>();
+        try
+        {
+            if (ReadFragments(address, fragments) is not { } firstOffset)
+                return null;
+            var bytes = new byte[fragments.Sum(fragment => fragment.Span.Length)];
+            var rest = bytes.AsSpan();
+            foreach (var fragment in fragments)
+            {
+                fragment.Span.CopyTo(rest);
+                rest = rest[fragment.Span.Length..];
+            }
+
+            return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length, firstOffset);
+        }
+        finally
+        {
+            foreach (var fragment in fragments)
+                fragment.Dispose();
+        }
+    }
+
+    /// <summary>Pushes the fragments of a blob, last to first, and returns the offset of the first; null if any is deleted.</summary>
+    private long? ReadFragments(long address, Stack<PooledBuffer> fragments)
+    {
         var firstOffset = address;
         for (var offset = address; offset != NoAddress; )
         {
@@ -104,15 +128,12 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
                 throw Damaged(offset);
             firstOffset = offset;
             offset = BinaryPrimitives.ReadInt64BigEndian(records.Current.Value.Span);
-            var start = lastToFirst.Position;
-            lastToFirst.WriteRaw(records.Current.Value.Span[sizeof(long)..]);
-            fragments.Add(start..lastToFirst.Position);
+            var content = records.Current.Value.Span[sizeof(long)..];
+            fragments.Push(new(content.Length));
+            content.CopyTo(fragments.Peek().Span);
         }
 
-        var bytes = new byte[lastToFirst.Position];
-        foreach (var fragment in fragments)
-            lastToFirst.WrittenSpan[fragment].CopyTo(bytes.AsSpan(bytes.Length - fragment.End.Value));
-        return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length, firstOffset);
+        return firstOffset;
     }
 
     /// <summary>The address of the last complete root. The search goes backwards in growing steps, so it reads little else.</summary>

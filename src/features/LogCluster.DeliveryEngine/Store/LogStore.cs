@@ -104,6 +104,8 @@ internal sealed class LogStore
     /// <summary>The size of the tables. One that trees share counts for each, because a rewrite copies it for each.</summary>
     public long LiveBytes => Runs.SelectMany(run => run.Tables).Sum(table => (long)table.SizeBytes);
 
+    public int LargestTableBytes => Runs.SelectMany(run => run.Tables).Select(table => table.SizeBytes).DefaultIfEmpty().Max();
+
     /// <summary>An estimate of the memory of the changes since the last commit.</summary>
     public long UncommittedBytes
     {
