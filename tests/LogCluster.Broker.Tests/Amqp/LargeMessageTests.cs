@@ -1,6 +1,9 @@
 using System.Text;
+using System.Text.Json.Nodes;
+using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Simulation.Net;
 
@@ -165,6 +168,41 @@ public sealed class LargeMessageTests
             await broker.Delay(TimeSpan.FromSeconds(35));
             Assert.Equal(0, meters.Read("logcluster.budget.taken", "idle message buffers"));
         });
+    }
+
+    [Theory]
+    [InlineData("auto")]
+    [InlineData("base64")]
+    public void A_management_get_charges_its_message_and_requeues_it_if_the_response_fails(string encoding)
+    {
+        using var node = new MessageBroker(AmqpNodes.Listener);
+        var (broker, body) = (node.Broker, string.Concat(Enumerable.Repeat("€\"a", 300_000)));
+        broker.RunAmqp(async channel => await channel.FillAsync(await channel.DeclareAsync("scans"), body));
+        var options = Encoding.UTF8.GetBytes($$"""{"count":1,"ackmode":"ack_requeue_false","encoding":"{{encoding}}"}""");
+        var failed = Get(async () =>
+        {
+            await broker.Delay(TimeSpan.FromSeconds(1));
+            Assert.InRange(node.Meters.Read("logcluster.budget.taken", "AMQP deliveries"), 1_000_000, 2_000_000);
+            throw new IOException("The client has disconnected.");
+        });
+        Assert.Equal(503, failed.Status);
+
+        var payload = $"{JsonNode.Parse(Get(() => broker.Delay(TimeSpan.FromSeconds(1))).Body.Span)![0]!["payload"]}";
+        Assert.Equal(body, encoding == "auto" ? payload : Encoding.UTF8.GetString(Convert.FromBase64String(payload)));
+        broker.RunAmqp(async channel => Assert.Empty(await channel.DrainAsync("scans")));
+        Assert.Equal(0, node.Meters.Read("logcluster.budget.taken", "AMQP deliveries"));
+
+        ManagementResponse Get(Func<Task> admit)
+        {
+            var request = new ManagementRequest(Caller.Anonymous(""), "POST", "queues/%2F/scans/get")
+            {
+                ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(options),
+                AdmitLargeResponseAsync = admit,
+            };
+            var response = ManagementResponse.Missing;
+            broker.Run(() => broker.Machine.Run(async () => response = await broker.Node.ManageAmqpAsync(request)));
+            return response;
+        }
     }
 
     [Fact]

@@ -17,6 +17,9 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
     /// </summary>
     public Func<Task<ReadOnlyMemory<byte>>> ReadBodyAsync { get; init; } = () => Task.FromResult(ReadOnlyMemory<byte>.Empty);
 
+    /// <summary>Waits until the transport has memory for a large response. It is called at most once.</summary>
+    public Func<Task> AdmitLargeResponseAsync { get; init; } = () => Task.CompletedTask;
+
     /// <summary>Whether logctl or the console sent it. Their users need no tag for what their permissions allow.</summary>
     public bool IsFromTool { get; init; }
 
@@ -63,9 +66,9 @@ public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = 
             _ => Error(400, "bad_request", refusal.Message),
         };
 
-    internal static ManagementResponse Written(Action<Utf8JsonWriter> write)
+    internal static ManagementResponse Written(Action<Utf8JsonWriter> write, int capacityBytes = 256)
     {
-        var bytes = new ArrayBufferWriter<byte>();
+        var bytes = new ArrayBufferWriter<byte>(capacityBytes);
         using (var json = new Utf8JsonWriter(bytes, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
             write(json);
         return new(200, bytes.WrittenMemory);

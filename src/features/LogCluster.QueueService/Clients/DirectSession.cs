@@ -173,7 +173,8 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
         _session.Alarm.WakeBy(_consumers.DueMs);
         _session.Waits.Check();
         _session.InboundLimiter.Flush();
-        _session.OutboundLimiter.Flush(unsentBytes: 0);
+        // Only the last message counts, so that a session holds no budget while it waits for the next message.
+        _session.OutboundLimiter.Flush(unsentBytes: _taken?.Message.MemoryBytes ?? 0);
         _session.EndTurn();
         if (_hasEnded)
             _session.Stop();

@@ -35,7 +35,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
     private static readonly HttpLimits Limits = new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 24 << 20);
     private static readonly string GuestLogin = $"Basic {Convert.ToBase64String("guest:guest"u8)}";
 
-    /// <summary>A caller that sends slowly keeps its turn for no longer.</summary>
+    /// <summary>A caller that sends slowly or stops reading keeps its turn for no longer.</summary>
     private static readonly TimeSpan BodyTimeMax = TimeSpan.FromMinutes(1);
 
     private readonly AsyncLock _largeBodies = new();
@@ -140,14 +140,24 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
     private async Task<ManagementResponse> ForwardAsync(ManagementRequest request, HttpContext context)
     {
-        List<AsyncLock.Releaser> turns = [];
+        AsyncLock.Releaser? turn = null;
         try
         {
-            return await node.ManageAmqpAsync(request with { ReadBodyAsync = ReadBodyAsync });
+            return await node.ManageAmqpAsync(request with { ReadBodyAsync = ReadBodyAsync, AdmitLargeResponseAsync = TakeTurnAsync });
         }
         finally
         {
-            turns.ForEach(turn => turn.Dispose());
+            turn?.Dispose();
+        }
+
+        async Task TakeTurnAsync()
+        {
+            if (turn is not null)
+                return;
+            // Only the user's own turn lasts until the response is sent, so a slow reader does not block other users.
+            context.Response.RegisterForDispose(await _largeBodiesOfUsers.GetOrAdd(request.Caller.Principal, _ => new()).AcquireAsync());
+            turn = await _largeBodies.AcquireAsync();
+            context.RequestAborted.ThrowIfCancellationRequested();
         }
 
         async Task<ReadOnlyMemory<byte>> ReadBodyAsync()
@@ -159,10 +169,7 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
             var isSmall = start.Length < SmallBodyBytes;
             reader.AdvanceTo(start.Start);
             if (!isSmall)
-            {
-                turns.Add(await _largeBodiesOfUsers.GetOrAdd(request.Caller.Principal, _ => new()).AcquireAsync());
-                turns.Add(await _largeBodies.AcquireAsync());
-            }
+                await TakeTurnAsync();
 
             using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
             timeout.CancelAfter(BodyTimeMax);
@@ -183,7 +190,13 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
             return;
         response.ContentType = "application/json";
         response.ContentLength = result.Body.Length;
-        await response.Body.WriteAsync(result.Body, context.RequestAborted);
+        // Kestrel copies each write into its own buffers. Cancelling a write aborts the connection of a stalled reader.
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+        for (var at = 0; at < result.Body.Length; at += SmallBodyBytes)
+        {
+            timeout.CancelAfter(BodyTimeMax);
+            await response.Body.WriteAsync(result.Body[at..Math.Min(at + SmallBodyBytes, result.Body.Length)], timeout.Token);
+        }
     }
 
     [LoggerMessage(
