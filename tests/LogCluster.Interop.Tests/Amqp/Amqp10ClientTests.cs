@@ -29,6 +29,18 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     public Task The_Spring_example_runs() => RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Listen.java");
 
     [JmsFact]
+    public async Task Qpid_JMS_reports_a_failed_commit_as_a_rollback()
+    {
+        await Logctl(
+                "queues create single --config x-max-length=1 --config x-overflow=reject-publish "
+                    + "--config x-queue-type=quorum --config x-auto-created=true"
+            )
+            .RunAsync();
+
+        await RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Repository.Clients}/FailedCommit.java", "single");
+    }
+
+    [JmsFact]
     public async Task Logctl_lists_and_deletes_the_subscription_of_the_JMS_example()
     {
         await RunExampleAsync("java", "-cp", JmsFactAttribute.ClassPath!, $"{Examples}/Subscribe.java");

@@ -11,6 +11,12 @@ internal sealed class CoordinatorLink(Session session, Attach attach) : Incoming
 
     private readonly HashSet<long> _declared = [];
 
+    /// <summary>Qpid JMS 2.10 reports the standard condition as a transaction in doubt, and any other condition as a rollback.</summary>
+    private string RollbackCondition =>
+        Connection.Parameters.ClientProperties.Find("product")?.Text == "QpidJMS"
+            ? "amqp:precondition-failed"
+            : "amqp:transaction:rollback";
+
     protected override int Window => 64;
 
     protected override Task OpenAsync() =>
@@ -75,7 +81,7 @@ internal sealed class CoordinatorLink(Session session, Attach attach) : Incoming
         if (fails)
             await transaction.RollbackAsync();
         else if (await transaction.CommitAsync() is { } failure)
-            throw Errors.Of("amqp:transaction:rollback", $"the transaction was rolled back: {failure}");
+            throw Errors.Of(RollbackCondition, $"the transaction was rolled back: {failure}");
     }
 }
 
