@@ -73,7 +73,7 @@ internal sealed class AmqpLoad(AmqpBrokers brokers, string type)
         }
     }
 
-    /// <summary>Opens idle AMQP 1.0 connections with one link each, and returns their count and the resident MB of the first node.</summary>
+    /// <summary>Opens idle AMQP 1.0 connections with one link each, and returns their count and the node's resident MB.</summary>
     public async Task<(int Count, double Megabytes)> IdleAmqp10Async(int countMax)
     {
         using var admin = await brokers.ConnectAsync(0);

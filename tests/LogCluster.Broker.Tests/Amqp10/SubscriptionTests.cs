@@ -196,6 +196,17 @@ public sealed class SubscriptionTests
             await shop.CloseAsync();
             await source.BackUpAsync();
         });
+        using (var early = source.Successor(1))
+        {
+            early.Run(async () =>
+            {
+                var resubscribed = await DurableAsync(await early.OpenAmqp10Async(1, "shop"), "n > 0");
+                BackedUpCluster.ExpectSentence((await early.RestoreAsync(BackedUpCluster.Everything())).Differences, "Conflict");
+                resubscribed.Grant(1);
+                Assert.Equal("1", (await resubscribed.NextAsync(TimeSpan.FromMinutes(2)))?.Body);
+            });
+        }
+
         using var target = source.Successor(1);
         target.Run(async () =>
         {

@@ -122,7 +122,12 @@ internal sealed class QueueCalls(ApiCall call)
         row["effective_policy_definition"] = EffectivePolicyOf(queue).ToJson();
         row["topic"] = queue.IsInMemory ? null : queue.Record.Topic;
         row["group"] = queue.IsInMemory ? null : queue.Record.Resource;
-        if (queue.Options.DeadLetterExchange is [_, ..] exchange && call.Topology.FindExchange(queue.VirtualHost, exchange) is null)
+        // An auto-created queue retains such dead letters, and reports them as blocked.
+        if (
+            queue.Options.DeadLetterExchange is [_, ..] exchange
+            && !new QueueArguments(queue.Arguments).IsAutoCreated
+            && call.Topology.FindExchange(queue.VirtualHost, exchange) is null
+        )
             row["missing_dead_letter_exchange"] = exchange;
         if (queue.Subscription is { } subscription)
             row["subscription"] = RowOf(subscription);

@@ -267,7 +267,7 @@ internal sealed class ChannelPublisher
         if (routed.Queues is [])
             return;
         var delayQueue = _session.FindDelayQueue() ?? throw _session.NotFound("exchange", DeliveryDelays.Exchange);
-        routed.Message = DeliveryDelays.Wrap(routed.Message, routed.Queues);
+        routed.Message = DeliveryDelays.Wrap(routed.Message, routed.Queues, delayQueue);
         Node.Quotas.ChargeProduced(_session.Client, (long)sizeBytes * routed.Queues.Count);
         routed.DelayedTargets = [.. routed.Queues];
         routed.Queues.Clear();

@@ -33,7 +33,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     {
         var head = annotations.IsEmpty ? message.WithoutBody() : message.WithoutBody().With(message.Properties.Annotate(annotations));
         head =
-            queue.HasEnvelopes ? DeliveryDelays.Unwrap(head, _ => null).Head
+            queue.HasEnvelopes ? DeliveryDelays.Unwrap(head, queue, _ => null).Head
             : reason == DeathReason.Due ? DelayedExchanges.AsDue(head)
             : DeadLetters.Compose(head, reason, queue.Name, options, node.Runtime.WallClockMs);
         return head.WithBody(message.Body.Span, node.Budgets.Bodies);
@@ -41,7 +41,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
 
     /// <summary>Returns the queues that were chosen when a stored message was sent; null if it is routed now.</summary>
     public List<AmqpQueue>? FixedTargetsOf(AmqpMessage? stored) =>
-        queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.Unwrap(waiting, FindQueue).Targets : null;
+        queue.HasEnvelopes && stored is { } waiting ? DeliveryDelays.Unwrap(waiting, queue, FindQueue).Targets : null;
 
     /// <summary>Returns the target queues of a composed message, or the reason why it is blocked, usually a missing permission.</summary>
     /// <returns>The targets, the denial, and how many milliseconds the caller must pause after expensive routing.</returns>

@@ -23,11 +23,12 @@ internal static class DeliveryDelays
             : 0;
 
     /// <summary>Returns the head under which a message waits. Throws <see cref="AmqpException"/> for too many targets.</summary>
-    public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets)
+    public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue)
     {
         var envelope = new DelayEnvelope
         {
             Head = message.Head,
+            DelayQueue = delayQueue.Id,
             Targets = targets.ConvertAll(queue => new DelayEnvelope.Target { Queue = queue.Name, Serial = SerialOf(queue) }),
         };
         var sections = MessageSections.Of(writer =>
@@ -45,8 +46,15 @@ internal static class DeliveryDelays
             : throw AmqpException.Precondition($"a message with a delivery time has too many target queues ({targets.Count})");
     }
 
-    /// <summary>Returns the published head of a due message, and those of its queues that still exist.</summary>
-    public static (AmqpMessage Head, List<AmqpQueue> Targets) Unwrap(AmqpMessage waiting, Func<string, AmqpQueue?> findQueue) =>
+    /// <summary>
+    /// Returns the published head of a due message, and those of its queues that still exist. A restore gives the delay queue a new id.
+    /// Its messages then match subscriptions by name alone, because a client may have subscribed again before the restore.
+    /// </summary>
+    public static (AmqpMessage Head, List<AmqpQueue> Targets) Unwrap(
+        AmqpMessage waiting,
+        AmqpQueue delayQueue,
+        Func<string, AmqpQueue?> findQueue
+    ) =>
         VersionPrefix.Decode<DelayEnvelope>(waiting.Properties.ToSections().Annotations[EnvelopeAnnotation].Data) is { } envelope
         && AmqpMessage.TryJoin(envelope.Head.Span, body: []) is { } head
             ? (
@@ -54,7 +62,7 @@ internal static class DeliveryDelays
                 [
                     .. from target in envelope.Targets
                     let queue = findQueue(target.Queue)
-                    where queue is not null && SerialOf(queue) == target.Serial
+                    where queue is not null && (SerialOf(queue) == target.Serial || envelope.DelayQueue != delayQueue.Id)
                     select queue,
                 ]
             )
