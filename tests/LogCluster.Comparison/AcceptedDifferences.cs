@@ -209,6 +209,8 @@ internal static class AcceptedDifferences
         ),
         new(ApiKey.ShareFetch, "nothing is left", "Responses", "we list each partition that the request names"),
         new(ApiKey.DescribeShareGroupOffsets, "", "Notes", "a tagged field of our own counts the records by state"),
+        .. from api in new[] { ApiKey.ReadShareGroupState, ApiKey.ReadShareGroupStateSummary }
+        select new Rule(api, "", "].Notes", "our leaders load a new state before the first fetch, and add a tagged field of our own"),
         .. from api in new[]
         {
             ApiKey.ShareAcknowledge,

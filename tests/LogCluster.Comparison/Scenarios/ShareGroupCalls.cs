@@ -79,7 +79,7 @@ internal sealed class ShareGroupCalls(CallList calls)
 
     private void States()
     {
-        // A partition leader that still serves the other group could load the new state and write to it.
+        // A partition leader that still serves the other group could change the new state's records.
         const string UnusedGroup = "never joined";
         Read("no state", 0);
         Initialize("a new state", 5);
