@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Simulation.Queues;
@@ -26,6 +27,8 @@ public sealed class ExchangeCostTests : IDisposable
     private SimulatedDisk Disk => _node.Broker.Machine.Disk;
 
     private long UsedBytes => _node.Meters.Read("logcluster.budget.taken", "exchanges");
+
+    private long LeasedBytes => _node.Broker.Node.Budgets!.Bodies.LeasedBytes;
 
     [Fact]
     public void Exchanges_with_scattered_delays_keep_their_budget_and_then_neither_tick_nor_read()
@@ -82,6 +85,41 @@ public sealed class ExchangeCostTests : IDisposable
             _node.Broker.Run(async () => turn = await _node.Broker.Node.Replicas!.Exchanges.Services.LargeTurns.AcquireAsync());
             return turn;
         }
+    }
+
+    [Theory]
+    [InlineData("t")]
+    [InlineData("t,u")]
+    public void Large_messages_are_leased_only_until_they_are_delivered(string targets)
+    {
+        _node.Create("u");
+        Create("x", targets, ("exchange.delay.ms", "5000"));
+        var values = Enumerable.Range(0, 20).Select(index => new string((char)('a' + index), 500_000)).ToList();
+        values.ForEach(value => _node.Produce("x", [new TextRecord("k", value)]));
+        _node.Wait(1);
+        Assert.InRange(LeasedBytes, 500_000, 7 << 20);
+
+        _node.Wait(10);
+        Assert.Equal(0, LeasedBytes);
+        Assert.All(targets.Split(','), target => Assert.Equal(values, _node.Read(target).Select(record => record.Value)));
+    }
+
+    [Theory]
+    [InlineData("t", "60000")]
+    [InlineData("stuck", "0")]
+    public void A_deleted_exchange_releases_its_pending_messages_and_its_shipment(string target, string delayMs)
+    {
+        _node.Create("stuck");
+        Disk.Faults.IsFull = path => path.StartsWith("/data/stuck-0/", StringComparison.Ordinal);
+        Create("x", target, ("exchange.delay.ms", delayMs));
+        for (var i = 0; i < 3; i++)
+            _node.Produce("x", [new TextRecord("k", new string('x', 500_000))]);
+        _node.Wait(1);
+        Assert.InRange(LeasedBytes, 1_500_000, 2_000_000);
+
+        _node.Call(new DeleteTopicsRequest { TopicNames = ["x"], TimeoutMs = 5_000 }, 5);
+        _node.Wait(5);
+        Assert.Equal(0, LeasedBytes);
     }
 
     [Fact]

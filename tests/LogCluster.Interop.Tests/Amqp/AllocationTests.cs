@@ -92,13 +92,13 @@ public sealed class AllocationTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_delayed_exchange_allocates_only_the_entries_of_its_store()
+    public async Task A_delayed_exchange_allocates_no_copy_of_a_body()
     {
         var arguments = new Dictionary<string, object?> { ["x-delayed-type"] = "fanout" };
         await Channel.ExchangeDeclareAsync("later", "x-delayed-message", durable: true, autoDelete: false, arguments);
         await Channel.QueueBindAsync("scans", "later", "");
         var properties = new BasicProperties { Headers = new Dictionary<string, object?> { ["x-delay"] = 200 } };
-        await ExpectCopiesAsync(4, BodyBytes, async body =>
+        await ExpectCopiesAsync(0, BodyBytes, async body =>
         {
             await Channel.BasicPublishAsync("later", "", mandatory: false, properties, body);
             await ReceiveAsync("scans", body);

@@ -367,7 +367,7 @@ internal sealed class Dispatcher
             !_outboxes.TryDeadLetter(message, _exchange.Id.Topic, work.IsExceeded ? "it is too costly to route" : "it matches no binding")
         )
         {
-            _unroutable.Put(new(State.NextSerial++, 0), VersionPrefix.Encode(message));
+            _unroutable.Put(new(State.NextSerial++, 0), _exchange.Store.Encode(message));
             State.Unroutable++;
         }
     }

@@ -197,13 +197,14 @@ internal sealed class Exchange
     /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
     public void OnReplicated() => _steps.OnReplicated(_steps.RunCount);
 
-    /// <summary>Ends its shippers, and returns its memory.</summary>
+    /// <summary>Ends its shippers, and returns its memory. Call it in a turn.</summary>
     public void Close()
     {
         _steps.Close();
         _memory.Set(0);
         _services.Pace.Note(ref _isBehind, isBehind: false);
-        _outboxes.Shipments.Set(0);
+        _outboxes.Close();
+        Store.Close();
     }
 
     /// <summary>Counts the pending messages, lists the first ones, and says why they wait.</summary>

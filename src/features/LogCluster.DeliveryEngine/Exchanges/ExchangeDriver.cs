@@ -25,6 +25,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     private readonly AsyncLock _turn = new();
+    private readonly TurnMemory _memory = new(services.Runtime.Budgets.Bodies);
     private readonly PartitionWatch _watch = new(partition, services.Time);
     private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
     private Exchange? _exchange;
@@ -76,8 +77,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                     OnFailure(e);
             }
 
-            _exchange?.Close();
-            await InTurnAsync(() => _exchange = null);
+            await InTurnAsync(Unload);
             await _watch.PauseAsync(Tick);
         }
     }
@@ -134,14 +134,23 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     /// <summary>Runs a turn if the last one is replicated, and returns how long the exchange may sleep then.</summary>
     private TimeSpan Work(Exchange exchange)
     {
-        var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Failpoints.WaitsForCommit;
-        if (isReplicated)
-            exchange.OnReplicated();
-        CleanWithoutReplicas();
-        var sleep = isReplicated && partition.Producing.HasEnoughInSync ? RunTurn(exchange) : Tick;
-        if (services.Time.GetElapsedTime(_reportedAt) >= Tick)
-            Publish(Report(exchange, pendingMax: 0, id: ""));
-        return sleep;
+        try
+        {
+            var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Failpoints.WaitsForCommit;
+            if (isReplicated)
+                exchange.OnReplicated();
+            CleanWithoutReplicas();
+            var sleep = isReplicated && partition.Producing.HasEnoughInSync ? RunTurn(exchange) : Tick;
+            if (services.Time.GetElapsedTime(_reportedAt) >= Tick)
+                Publish(Report(exchange, pendingMax: 0, id: ""));
+            return sleep;
+        }
+        catch
+        {
+            // No report may read the uncommitted changes, whose memory ends with this turn.
+            Unload();
+            throw;
+        }
     }
 
     private TimeSpan RunTurn(Exchange exchange)
@@ -196,16 +205,16 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         {
             var highWatermark = partition.HighWatermark.Current;
             if (_needed.HighWatermark != highWatermark)
-                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(), highWatermark, services.Failpoints));
+                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(new()), highWatermark, services.Failpoints));
             return _needed.Offset;
         });
     }
 
-    private BlobLog NewBlobLog() => new(partition, epoch, services.Cache, services.Time);
+    private BlobLog NewBlobLog(TurnMemory memory) => new(partition, epoch, services.Cache, services.Time) { Memory = memory };
 
     private Exchange Load()
     {
-        var store = new LogStore(NewBlobLog(), services.Failpoints);
+        var store = new LogStore(NewBlobLog(_memory), services.Failpoints);
         if (store.IsIncomplete)
             services.Runtime.Failures.Report(
                 FailureDomain.Partition,
@@ -215,6 +224,12 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                 )
             );
         return _exchange = new(partition, store, Instructions, services, Wake);
+    }
+
+    private Exchange? Unload()
+    {
+        _exchange?.Close();
+        return _exchange = null;
     }
 
     private void OnFailure(Exception failure)
@@ -257,7 +272,14 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private async Task<T> InTurnAsync<T>(Func<T> step)
     {
         using var turn = await _turn.AcquireAsync();
-        return step();
+        try
+        {
+            return step();
+        }
+        finally
+        {
+            _memory.EndTurn();
+        }
     }
 
     [LoggerMessage(

@@ -41,7 +41,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     {
         // The offset of a relay or a copy is from another log, and could be that of another message.
         Invariant.Check(!message.IsRelayed() && !message.IsCopy);
-        _byTime.Put(new(atMs, message.Offset), VersionPrefix.Encode(message));
+        _byTime.Put(new(atMs, message.Offset), store.Encode(message));
         if (message.Id is { } id)
             _byId.Put(new(MessageIds.KeyOf(id.Span).High, message.Offset), MessageIds.EncodeTime(atMs));
         if (atMs == NeverMs)

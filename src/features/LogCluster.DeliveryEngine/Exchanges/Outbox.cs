@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Routing;
 using LogCluster.DeliveryEngine.Shipping;
@@ -34,7 +35,11 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private static readonly TimeSpan MemoryPause = TimeSpan.FromMilliseconds(20);
 
+    /// <summary>The leases of the large deliveries. Between steps, only those of the current shipment remain.</summary>
+    private readonly List<ReadOnlyMemory<byte>> _leases = [];
+
     private Shipper? _shipper;
+    private Task _shipping = Task.CompletedTask;
 
     /// <summary>The messages of the current shipment.</summary>
     private List<Delivery> _deliveries = [];
@@ -95,7 +100,16 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     public void StartShipping()
     {
         _shipper ??= new(this, services.Producer, exchange.Failpoints.Shipping, services.Time);
-        all.Steps.Watch(_shipper.ShipAllAsync());
+        _shipping = _shipper.ShipAllAsync();
+        all.Steps.Watch(_shipping);
+    }
+
+    /// <summary>Releases the current shipment when the shipper, which may still be reading it, has ended.</summary>
+    public async Task CloseAsync()
+    {
+        await _shipping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        _deliveries = [];
+        ReleaseUnshipped();
     }
 
     public async Task<bool> RunAndReplicateAsync(Action step)
@@ -107,6 +121,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         return await all.Steps.RunAndReplicateAsync(() =>
         {
             step();
+            ReleaseUnshipped();
             var sizeBytes = _deliveries.Sum(MemoryOf);
             all.Shipments.Set(all.Shipments.Bytes - _chargedBytes + sizeBytes);
             _chargedBytes = sizeBytes;
@@ -226,7 +241,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
                 exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
             RemoveDeliveries();
             // Their old keys put them before all later messages.
-            kept.ForEach(delivery => Queue.Put(delivery.Key, VersionPrefix.Encode(delivery.Message)));
+            kept.ForEach(delivery => Queue.Put(delivery.Entry.Key, exchange.Store.Encode(delivery.Message)));
             stored.Count += kept.Count;
         }
         else
@@ -256,7 +271,16 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         return false;
     }
 
-    private static long MemoryOf(Delivery delivery) => DeliveryBytes + (2L * delivery.StoredBytes);
+    private static long MemoryOf(Delivery delivery) => DeliveryBytes + (2L * delivery.Entry.SizeBytes);
+
+    private void ReleaseUnshipped()
+    {
+        if (_leases.Count == 0)
+            return;
+        var shipped = _deliveries.Select(delivery => delivery.Entry.Value).ToHashSet();
+        _leases.FindAll(lease => !shipped.Contains(lease)).ForEach(BodyPool.Release);
+        _leases.RemoveAll(lease => !shipped.Contains(lease));
+    }
 
     private IEnumerable<StoreEntry> Entries()
     {
@@ -278,7 +302,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private Delivery Fit(Delivery delivery)
     {
-        var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Key.High}:{delivery.Message.DueMs}" : null;
+        var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Entry.Key.High}:{delivery.Message.DueMs}" : null;
         var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Failpoints.Shipping)
             ?? (delivery.Record, WaitReasons.Missing);
         if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
@@ -306,7 +330,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private void RemoveDeliveries()
     {
         Invariant.Check(_deliveries.Count <= stored.Count);
-        Queue.TrimThrough(_deliveries[^1].Key);
+        Queue.TrimThrough(_deliveries[^1].Entry.Key);
         exchange.MustCommit = true;
         stored.Count -= _deliveries.Count;
         stored.InFlight = null;
@@ -318,6 +342,12 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private Delivery DeliveryOf(StoreEntry entry)
     {
+        if (entry.Value is { } value && BodyPool.IsPooled(value))
+        {
+            _leases.Add(BodyPool.Retain(value));
+            entry = entry with { Value = _leases[^1] };
+        }
+
         var message = ExchangeMessages.Decode(entry.Value);
         var headers = message.Headers.ConvertAll(header => new RecordHeader(header.Name, header.Value));
         var origin =
@@ -325,20 +355,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             : message.IsRelayed() ? new(exchange.Id.Topic, message.RelayedFrom)
             : exchange.Id;
         headers.Add(RecordHeader.OfText(QueueHeaders.Origin, new ExchangeHop(origin, message.Offset, Topic).ToString()));
-        return new(
-            entry.Key,
-            entry.SizeBytes,
-            message,
-            new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null)
-        );
+        return new(entry, message, new(message.Key, message.Value, headers, message.IsCopy ? message.TimestampMs : null));
     }
 
     /// <summary>A message of the outbox, with the record that its target gets.</summary>
-    private sealed record Delivery(
-        StoreKey Key,
-        int StoredBytes,
-        ExchangeMessage Message,
-        OutgoingRecord Record,
-        WaitReason? Refusal = null
-    );
+    private sealed record Delivery(StoreEntry Entry, ExchangeMessage Message, OutgoingRecord Record, WaitReason? Refusal = null);
 }

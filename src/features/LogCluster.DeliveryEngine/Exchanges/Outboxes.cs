@@ -45,7 +45,7 @@ internal sealed class Outboxes : IOutboxes
 
     public void Add(ExchangeMessage message, params ReadOnlySpan<string> topics)
     {
-        var encoded = VersionPrefix.Encode(message);
+        var encoded = _exchange.Store.Encode(message);
         if (!topics.SequenceEqual(_last.Topics))
         {
             var outboxes = Array.ConvertAll(topics.ToArray(), OutboxOf);
@@ -59,6 +59,14 @@ internal sealed class Outboxes : IOutboxes
             _exchange.Store.PutShared(_last.Queues, key, encoded);
         foreach (var outbox in _last.Outboxes)
             outbox.OnAdded();
+    }
+
+    /// <summary>Returns the memory of the shipments. Call it after closing the steps.</summary>
+    public void Close()
+    {
+        Shipments.Set(0);
+        foreach (var outbox in _byTopic.Values)
+            Steps.Watch(outbox.CloseAsync());
     }
 
     private Outbox OutboxOf(string topic) =>

@@ -27,6 +27,9 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
 
     private static int FragmentBytesMax => Knob.Of(256 << 10, min: 256);
 
+    /// <summary>The memory of large pages and values. Its owner ends the turns.</summary>
+    public TurnMemory Memory { get; init; } = new();
+
     public long StartOffset => partition.Log.LogStartOffset;
 
     public long EndOffset => partition.Log.LogEndOffset;
@@ -68,15 +71,20 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
         return address;
     }
 
-    /// <summary>Reads a page or an index through the node's cache. The caller must not change the result.</summary>
+    /// <summary>
+    /// Reads a page or an index through the node's cache. The caller must not change the result. A large page is valid only in this turn.
+    /// </summary>
     public T ReadCached<T>(long address)
         where T : class, IMessage<T>
     {
-        if (cache.Find((this, address)) is T known)
+        if ((Memory.Pages.GetValueOrDefault(address) ?? cache.Find((this, address))) is T known)
             return known;
-        var (blob, sizeBytes, _) = Read<T>(address) ?? throw new IOException($"its state at offset {address} is deleted");
+        var (blob, bytes, _) = Read<T>(address) ?? throw new IOException($"its state at offset {address} is deleted");
         var entryCount = (blob as StorePage)?.Entries.Count ?? (blob as StoreIndex)!.Pages.Count;
-        cache.Set((this, address), blob, sizeBytes + (EntryBytes * entryCount));
+        if (BodyPool.IsPooled(bytes))
+            Memory.Pages[address] = blob;
+        else
+            cache.Set((this, address), blob, bytes.Length + (EntryBytes * entryCount));
         return blob;
     }
 
@@ -84,7 +92,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
     public void Evict(long address) => cache.Remove((this, address));
 
     /// <summary>Reads a blob; null if a fragment is below the log start offset.</summary>
-    public (T Blob, int SizeBytes, long FirstOffset)? Read<T>(long address)
+    public (T Blob, ReadOnlyMemory<byte> Bytes, long FirstOffset)? Read<T>(long address)
         where T : class, IMessage<T>
     {
         // One growing buffer would leave a pooled array of every size with each thread: 32 MiB after the largest message.
@@ -93,15 +101,16 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
         {
             if (ReadFragments(address, fragments) is not { } firstOffset)
                 return null;
-            var bytes = new byte[fragments.Sum(fragment => fragment.Span.Length)];
-            var rest = bytes.AsSpan();
+            var sizeBytes = fragments.Sum(fragment => fragment.Span.Length);
+            var bytes = typeof(T) == typeof(StorePage) ? Memory.Rent(sizeBytes) : new byte[sizeBytes];
+            var rest = bytes.Span;
             foreach (var fragment in fragments)
             {
                 fragment.Span.CopyTo(rest);
                 rest = rest[fragment.Span.Length..];
             }
 
-            return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes.Length, firstOffset);
+            return (VersionPrefix.Decode<T>(bytes) ?? throw Damaged(address), bytes, firstOffset);
         }
         finally
         {

@@ -58,12 +58,13 @@ internal sealed class LogStore
         NeededFromOffset = blobs.StartOffset;
         var roots = new Stack<StoreRoot>();
         var address = Address;
-        while (address != BlobLog.NoAddress && blobs.Read<StoreRoot>(address) is var (root, sizeBytes, firstOffset))
+        while (address != BlobLog.NoAddress && blobs.Read<StoreRoot>(address) is var (root, bytes, firstOffset))
         {
             roots.Push(root);
             NeededFromOffset = firstOffset;
             address = root.PreviousAddress;
-            _costSinceCheckpoint += address == BlobLog.NoAddress ? 0 : RootCostBytes + sizeBytes + (ChangeCostBytes * root.Changes.Count);
+            if (address != BlobLog.NoAddress)
+                _costSinceCheckpoint += RootCostBytes + bytes.Length + (ChangeCostBytes * root.Changes.Count);
         }
 
         IsIncomplete = address != BlobLog.NoAddress;
@@ -128,6 +129,16 @@ internal sealed class LogStore
 
     private IEnumerable<StoreRoot.Run> Runs => _trees.Values.SelectMany(tree => tree.Runs).Select(run => run.Stored);
 
+    /// <summary>Encodes a value for a tree. The result is valid only in this turn.</summary>
+    public ReadOnlyMemory<byte> Encode(IMessage message) => _blobs.Memory.Encode(message);
+
+    /// <summary>Discards the memtables, whose leases then end with the turn. The store must not be used afterwards.</summary>
+    public void Close()
+    {
+        foreach (var tree in _trees.Values)
+            tree.ClearMemtable();
+    }
+
     /// <summary>The tree of this name, which is empty if it is new.</summary>
     /// <param name="isHashed">See <see cref="SortedTree.IsHashed"/>.</param>
     public SortedTree Tree(string name, bool isHashed = false)
@@ -141,7 +152,7 @@ internal sealed class LogStore
     /// <summary>Adds an entry to several trees, but stores it once. Reads find it only after <see cref="WriteShared"/>.</summary>
     /// <param name="trees">The same array as in the last call, if they are the same trees.</param>
     /// <param name="key">Above all keys that these trees have ever had.</param>
-    public void PutShared(SortedTree[] trees, StoreKey key, byte[] value)
+    public void PutShared(SortedTree[] trees, StoreKey key, ReadOnlyMemory<byte> value)
     {
         _shared.Add(trees, new(key, value));
         _countedBytes += ChangeCostBytes + value.Length + (sizeof(int) * trees.Length);

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Store;
@@ -16,6 +17,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// <param name="changes">The changes of the store since its last commit.</param>
 internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreFailpoints failpoints)
 {
+    /// <summary>Each large value has its own lease.</summary>
     private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
     private readonly List<RunMerge> _merges = [];
 
@@ -62,16 +64,18 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     public void Apply(StoreRoot.Change change)
     {
         var entry = new StoreEntry(new(change.High, change.Low), change.Value);
+        if (entry.Value is { } value)
+            entry = entry with { Value = BodyPool.Retain(value) };
         if (change.IsTrim)
         {
             while (_memtable.Count > 0 && _memtable.Min.Key <= entry.Key)
-                _memtable.Remove(_memtable.Min);
+                Remove(_memtable.Min);
             foreach (var run in Runs.Concat(_merges.Select(merge => merge.Output).Where(_ => failpoints.TrimsMerges)))
                 run.TrimThrough(entry.Key);
         }
         else if (!_memtable.Add(entry))
         {
-            _memtable.Remove(entry);
+            Remove(entry);
             // An entry that no run has needs no tombstone. They would pile up under an id that is replaced again and again.
             if (entry.Value is not null || Runs.Exists(run => run.Range(entry.Key, entry.Key).Any()))
                 _memtable.Add(entry);
@@ -86,14 +90,29 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         if (_memtable.Count > 0)
         {
             RunFor(_memtable.Min.Key).Append(_memtable, IsHashed);
-            _memtable.Clear();
+            ClearMemtable();
         }
 
         BeginMerges();
     }
 
+    public void ClearMemtable()
+    {
+        foreach (var entry in _memtable)
+            blobs.Memory.ReleaseAtEnd(entry.Value);
+        _memtable.Clear();
+    }
+
     /// <summary>Adds tables that are written already. Their keys must be new, and the floor must be the first of them.</summary>
     public void Adopt(StoreRoot.Run run) => RunFor(new(run.FloorHigh, run.FloorLow)).Stored.Tables.AddRange(run.Tables);
+
+    /// <summary>Removes the memtable entry with the same key.</summary>
+    private void Remove(StoreEntry entry)
+    {
+        if (_memtable.TryGetValue(entry, out var stored))
+            blobs.Memory.ReleaseAtEnd(stored.Value);
+        _memtable.Remove(entry);
+    }
 
     private SortedRun RunFor(StoreKey firstKey)
     {

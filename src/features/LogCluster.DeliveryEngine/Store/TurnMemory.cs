@@ -1,0 +1,58 @@
+using LogCluster.Core;
+using LogCluster.Core.Buffers;
+using LogCluster.Core.Wire;
+using LogCluster.Protocol;
+
+namespace LogCluster.DeliveryEngine.Store;
+
+/// <summary>
+/// Leases pooled memory for the large pages and values of a store, until the current turn ends (decision 0035). Code within a turn
+/// therefore never releases anything. Whatever outlives the turn takes its own lease with <see cref="BodyPool.Retain"/>. Not thread-safe.
+/// </summary>
+/// <param name="pool">Null allocates ordinary arrays, for a store that does not work in turns.</param>
+public sealed class TurnMemory(BodyPool? pool = null)
+{
+    private readonly List<ReadOnlyMemory<byte>> _leases = [];
+    private long _leasedBytes;
+
+    /// <summary>The leased pages of this turn, by address. The node's cache would outlive their memory.</summary>
+    internal Dictionary<long, object> Pages { get; } = [];
+
+    /// <summary>A turn that scans a whole store continues with ordinary arrays, which the garbage collector can free meanwhile.</summary>
+    private static int LeasedBytesMax => Knob.Of(48 << 20);
+
+    /// <summary>Returns memory with any content.</summary>
+    public Memory<byte> Rent(int bytes)
+    {
+        var memory = pool is not null && _leasedBytes < LeasedBytesMax ? pool.Rent(bytes) : new byte[bytes];
+        ReleaseAtEnd(memory);
+        return memory;
+    }
+
+    /// <summary>Encodes a message behind its version.</summary>
+    public ReadOnlyMemory<byte> Encode(IMessage message)
+    {
+        using var writer = new WireWriter();
+        VersionPrefix.Write(writer, message, version: 0);
+        var encoded = Rent(writer.WrittenSpan.Length);
+        writer.WrittenSpan.CopyTo(encoded.Span);
+        return encoded;
+    }
+
+    /// <summary>Takes over a lease that its holder no longer needs, because messages of this turn may still refer to it.</summary>
+    public void ReleaseAtEnd(ReadOnlyMemory<byte>? bytes)
+    {
+        if (bytes is not { } leased || !BodyPool.IsPooled(leased))
+            return;
+        _leases.Add(leased);
+        _leasedBytes += leased.Length;
+    }
+
+    public void EndTurn()
+    {
+        _leases.ForEach(BodyPool.Release);
+        _leases.Clear();
+        Pages.Clear();
+        _leasedBytes = 0;
+    }
+}
