@@ -179,7 +179,7 @@ public sealed class LargeMessageTests
         var (broker, body) = (node.Broker, string.Concat(Enumerable.Repeat("€\"a", 300_000)));
         broker.RunAmqp(async channel => await channel.FillAsync(await channel.DeclareAsync("scans"), body));
         var options = Encoding.UTF8.GetBytes($$"""{"count":1,"ackmode":"ack_requeue_false","encoding":"{{encoding}}"}""");
-        var failed = Get(async () =>
+        var failed = Get(async _ =>
         {
             await broker.Delay(TimeSpan.FromSeconds(1));
             Assert.InRange(node.Meters.Read("logcluster.budget.taken", "AMQP deliveries"), 1_000_000, 2_000_000);
@@ -187,17 +187,26 @@ public sealed class LargeMessageTests
         });
         Assert.Equal(503, failed.Status);
 
-        var payload = $"{JsonNode.Parse(Get(() => broker.Delay(TimeSpan.FromSeconds(1))).Body.Span)![0]!["payload"]}";
+        var parts = new List<byte[]>();
+        var rest = Get(part =>
+        {
+            parts.Add(part.ToArray());
+            return broker.Delay(TimeSpan.FromMilliseconds(1));
+        });
+        Assert.All(parts, part => Assert.InRange(part.Length, 0, 64 << 10));
+        Assert.Equal("]", Encoding.UTF8.GetString(rest.Body.Span));
+        var payload = $"{JsonNode.Parse([.. parts.SelectMany(part => part), .. rest.Body.Span])![0]!["payload"]}";
         Assert.Equal(body, encoding == "auto" ? payload : Encoding.UTF8.GetString(Convert.FromBase64String(payload)));
         broker.RunAmqp(async channel => Assert.Empty(await channel.DrainAsync("scans")));
         Assert.Equal(0, node.Meters.Read("logcluster.budget.taken", "AMQP deliveries"));
+        Assert.Equal(0, broker.Node.Budgets!.Bodies.LeasedBytes);
 
-        ManagementResponse Get(Func<Task> admit)
+        ManagementResponse Get(Func<ReadOnlyMemory<byte>, Task> send)
         {
             var request = new ManagementRequest(Caller.Anonymous(""), "POST", "queues/%2F/scans/get")
             {
                 ReadBodyAsync = () => Task.FromResult<ReadOnlyMemory<byte>>(options),
-                AdmitLargeResponseAsync = admit,
+                SendPartAsync = send,
             };
             var response = ManagementResponse.Missing;
             broker.Run(() => broker.Machine.Run(async () => response = await broker.Node.ManageAmqpAsync(request)));

@@ -7,7 +7,7 @@ namespace LogCluster.Interop.Amqp;
 /// <summary>Calls the management API of a node, or of RabbitMQ.</summary>
 internal sealed class ApiClient(int port, string login = "guest:guest") : IDisposable
 {
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false })
+    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, MaxResponseDrainSize = 0 })
     {
         BaseAddress = new($"http://127.0.0.1:{port}/api/"),
         DefaultRequestHeaders = { Authorization = new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes(login))) },
@@ -29,6 +29,14 @@ internal sealed class ApiClient(int port, string login = "guest:guest") : IDispo
         var text = await response.Content.ReadAsStringAsync();
         Assert.True(status == (int)response.StatusCode, $"{call}: {response.StatusCode} {text}");
         return text.Length == 0 ? null : JsonNode.Parse(text);
+    }
+
+    /// <summary>Posts a request, and disconnects as soon as its response begins.</summary>
+    public async Task AbandonAsync(string path, object body)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Post, path) { Content = JsonContent.Create(body) };
+        using var response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+        response.EnsureSuccessStatusCode();
     }
 
     /// <summary>Some fields of an object, or of each one in a list. A semicolon separates the objects.</summary>

@@ -40,6 +40,23 @@ public sealed class ManagementTests(AmqpFixture node) : IClassFixture<AmqpFixtur
     }
 
     [Fact]
+    public async Task A_client_that_disconnects_during_an_acknowledging_get_loses_no_message()
+    {
+        const string Queue = "queues/%2F/scans";
+        await _api.ExpectAsync(201, $"PUT {Queue}", new { durable = true });
+        await using var client = await AmqpClient.ConnectAsync(node.Uri);
+
+        // JSON escapes each zero with six bytes, so the response exceeds all socket buffers.
+        await client.Channel.BasicPublishAsync("", "scans", new byte[8 << 20]);
+        await _api.AbandonAsync($"{Queue}/get", ApiClient.Get("ack_requeue_false"));
+
+        BasicGetResult? message = null;
+        await Wait.UntilAsync(async () => (message = await client.Channel.BasicGetAsync("scans", autoAck: true)) is not null);
+        Assert.Equal((8 << 20, true), (message!.Body.Length, message.Redelivered));
+        await _api.ExpectAsync(204, $"DELETE {Queue}");
+    }
+
+    [Fact]
     public async Task An_export_restores_a_deleted_virtual_host()
     {
         await _api.ExpectAsync(201, "PUT vhosts/depot");

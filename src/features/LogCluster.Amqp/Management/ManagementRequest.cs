@@ -17,8 +17,11 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
     /// </summary>
     public Func<Task<ReadOnlyMemory<byte>>> ReadBodyAsync { get; init; } = () => Task.FromResult(ReadOnlyMemory<byte>.Empty);
 
-    /// <summary>Waits until the transport has memory for a large response. It is called at most once.</summary>
-    public Func<Task> AdmitLargeResponseAsync { get; init; } = () => Task.CompletedTask;
+    /// <summary>
+    /// Sends the next part of a response with status 200, and fails if the client has disconnected. The call's result then contains the
+    /// rest of the body; if that is an error, the transport aborts the response. Null if the transport cannot stream.
+    /// </summary>
+    public Func<ReadOnlyMemory<byte>, Task>? SendPartAsync { get; init; }
 
     /// <summary>Whether logctl or the console sent it. Their users need no tag for what their permissions allow.</summary>
     public bool IsFromTool { get; init; }
@@ -66,10 +69,13 @@ public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = 
             _ => Error(400, "bad_request", refusal.Message),
         };
 
-    internal static ManagementResponse Written(Action<Utf8JsonWriter> write, int capacityBytes = 256)
+    internal static Utf8JsonWriter WriterOf(IBufferWriter<byte> bytes) =>
+        new(bytes, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping });
+
+    internal static ManagementResponse Written(Action<Utf8JsonWriter> write)
     {
-        var bytes = new ArrayBufferWriter<byte>(capacityBytes);
-        using (var json = new Utf8JsonWriter(bytes, new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
+        var bytes = new ArrayBufferWriter<byte>();
+        using (var json = WriterOf(bytes))
             write(json);
         return new(200, bytes.WrittenMemory);
     }

@@ -17,6 +17,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     private readonly ClientSession _session;
     private readonly ChannelPublisher _publisher;
     private readonly ChannelConsumers _consumers;
+    private readonly List<AmqpMessage> _leases = [];
     private Exception? _failure;
     private bool _hasEnded;
 
@@ -127,7 +128,9 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
         return _isRefused && !_isReturned ? throw AmqpException.Precondition("a queue rejected the message") : !_isReturned;
     }
 
-    /// <summary>Gets the first message of a queue and leaves it unacknowledged. Returns null if the queue is empty.</summary>
+    /// <summary>
+    /// Gets the first message of a queue and leaves it unacknowledged. It is valid until the session ends. Returns null for an empty queue.
+    /// </summary>
     public async Task<FetchedMessage?> TakeAsync(string queue)
     {
         _taken = null;
@@ -145,8 +148,11 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     void IConsumerChannel.Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message) =>
         throw new InvalidOperationException("A direct session has no consumers.");
 
-    void IConsumerChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount) =>
-        _taken = new(message.Unpooled(), isRedelivered, readyCount);
+    void IConsumerChannel.DeliverOne(ulong tag, bool isRedelivered, AmqpMessage message, long readyCount)
+    {
+        _taken = new(message.Retain(), isRedelivered, readyCount);
+        _leases.Add(_taken.Message);
+    }
 
     void IConsumerChannel.Cancel(string consumerTag) { }
 
@@ -216,6 +222,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
         }
         finally
         {
+            _leases.ForEach(static message => message.Release());
             _publisher.Close();
             _hasEnded = true;
         }

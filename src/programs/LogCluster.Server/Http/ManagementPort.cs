@@ -143,7 +143,13 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         AsyncLock.Releaser? turn = null;
         try
         {
-            return await node.ManageAmqpAsync(request with { ReadBodyAsync = ReadBodyAsync, AdmitLargeResponseAsync = TakeTurnAsync });
+            return await node.ManageAmqpAsync(
+                request with
+                {
+                    ReadBodyAsync = ReadBodyAsync,
+                    SendPartAsync = part => SendPartAsync(context, part),
+                }
+            );
         }
         finally
         {
@@ -152,8 +158,6 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
         async Task TakeTurnAsync()
         {
-            if (turn is not null)
-                return;
             // Only the user's own turn lasts until the response is sent, so a slow reader does not block other users.
             context.Response.RegisterForDispose(await _largeBodiesOfUsers.GetOrAdd(request.Caller.Principal, _ => new()).AcquireAsync());
             turn = await _largeBodies.AcquireAsync();
@@ -181,21 +185,49 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
     private static async Task WriteAsync(HttpContext context, ManagementResponse result)
     {
-        var response = context.Response;
+        if (!context.Response.HasStarted)
+        {
+            SetHeaders(context.Response, result);
+            if (!result.Body.IsEmpty)
+                context.Response.ContentLength = result.Body.Length;
+        }
+        else if (result.Status != context.Response.StatusCode)
+        {
+            context.Abort();
+            return;
+        }
+
+        await WriteBodyAsync(context, result.Body);
+    }
+
+    /// <inheritdoc cref="ManagementRequest.SendPartAsync"/>
+    private static async Task SendPartAsync(HttpContext context, ReadOnlyMemory<byte> part)
+    {
+        if (!context.Response.HasStarted)
+            SetHeaders(context.Response, new(StatusCodes.Status200OK, part));
+        await WriteBodyAsync(context, part);
+        // Kestrel discards writes to a closed connection without an error.
+        context.RequestAborted.ThrowIfCancellationRequested();
+    }
+
+    private static void SetHeaders(HttpResponse response, ManagementResponse result)
+    {
         response.StatusCode = result.Status;
         response.Headers.Location = result.Location;
         response.Headers.CacheControl = "no-store";
         response.Headers.XContentTypeOptions = "nosniff";
-        if (result.Body.IsEmpty)
-            return;
-        response.ContentType = "application/json";
-        response.ContentLength = result.Body.Length;
+        if (!result.Body.IsEmpty)
+            response.ContentType = "application/json";
+    }
+
+    private static async Task WriteBodyAsync(HttpContext context, ReadOnlyMemory<byte> body)
+    {
         // Kestrel copies each write into its own buffers. Cancelling a write aborts the connection of a stalled reader.
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-        for (var at = 0; at < result.Body.Length; at += SmallBodyBytes)
+        for (var at = 0; at < body.Length; at += SmallBodyBytes)
         {
             timeout.CancelAfter(BodyTimeMax);
-            await response.Body.WriteAsync(result.Body[at..Math.Min(at + SmallBodyBytes, result.Body.Length)], timeout.Token);
+            await context.Response.Body.WriteAsync(body[at..Math.Min(at + SmallBodyBytes, body.Length)], timeout.Token);
         }
     }
 
