@@ -1,11 +1,13 @@
-"""Publishes a message to the durable queue jobs at one address, and prints it as it arrives at another."""
+"""Publishes a message to the durable queue jobs at one address, relays it over AMQP 1.0, and prints it as it arrives at another."""
 import argparse
 import base64
 import json
 import ssl
+import tempfile
 import urllib.request
 
 import pika
+import proton.utils
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("addresses", nargs="+", help="HOST:PORT; the first publishes, the last consumes")
@@ -25,11 +27,32 @@ def connect(address):
     return pika.BlockingConnection(pika.ConnectionParameters(host, int(port), args.vhost, login, ssl_options=options, connection_attempts=5))
 
 
+def connect_1_0(address):
+    user, password = args.login.split(":", 1)
+    options = {"user": user, "password": password, "allowed_mechs": "PLAIN", "virtual_host": f"vhost:{args.vhost}"}
+    if not tls:
+        return proton.utils.BlockingConnection(f"amqp://{address}", allow_insecure_mechs=True, **options)
+    with tempfile.NamedTemporaryFile("w", buffering=1) as authority:
+        print(args.ca, file=authority)
+        domain = proton.SSLDomain(proton.SSLDomain.MODE_CLIENT)
+        domain.set_trusted_ca_db(authority.name)
+    domain.set_peer_authentication(proton.SSLDomain.VERIFY_PEER)
+    return proton.utils.BlockingConnection(f"amqps://{address}", ssl_domain=domain, sni=args.name or address.split(":")[0], **options)
+
+
 with connect(args.addresses[0]) as connection:
     channel = connection.channel()
     channel.confirm_delivery()
     channel.queue_declare("jobs", durable=True)
     channel.basic_publish("", "jobs", "Hello from AMQP", mandatory=True)
+
+relay = connect_1_0(args.addresses[0])
+receiver = relay.create_receiver("/queues/jobs")
+message = receiver.receive(timeout=60)
+receiver.accept()
+receiver.close()
+relay.create_sender("/queues/jobs").send(message)
+relay.close()
 
 with connect(args.addresses[-1]) as connection:
     channel = connection.channel()

@@ -3,6 +3,7 @@ using System.Net.Http.Json;
 using System.Security.Cryptography.X509Certificates;
 using RabbitMQ.Client;
 using RabbitMQ.Client.Exceptions;
+using Lite = Amqp;
 
 namespace LogCluster.Interop.Amqp;
 
@@ -267,7 +268,7 @@ public sealed class RabbitUserTests : IDisposable
     [Theory]
     [InlineData("PLAIN")]
     [InlineData("EXTERNAL")]
-    public async Task The_TLS_options_of_rabbitmq_conf_secure_AMQP(string mechanism)
+    public async Task The_TLS_options_of_rabbitmq_conf_secure_both_AMQP_versions(string mechanism)
     {
         using var authority = new TestAuthority();
         using X509Certificate2 server = authority.Issue("CN=node"),
@@ -296,6 +297,20 @@ public sealed class RabbitUserTests : IDisposable
         await using var admitted = await ConnectWithAsync([client]);
         await admitted.DeclareAsync("jobs");
         await Assert.ThrowsAsync<BrokerUnreachableException>(() => ConnectWithAsync([]));
+
+        var version10 = new Lite.ConnectionFactory
+        {
+            SSL = { RemoteCertificateValidationCallback = (_, shown, _, _) => server.Equals(shown) },
+        };
+        version10.SSL.ClientCertificates.Add(client);
+        if (mechanism == "EXTERNAL")
+            version10.SASL.Profile = Lite.Sasl.SaslProfile.External;
+        var address = new Lite.Address($"amqps://{(mechanism == "PLAIN" ? "guest:guest@" : "")}127.0.0.1:{port}");
+        var session = new Lite.Session(await version10.CreateAsync(address));
+        using var message = new Lite.Message("tea") { Properties = new() { UserId = "guest"u8.ToArray() } };
+        await new Lite.SenderLink(session, "in", "/queues/jobs").SendAsync(message);
+        await session.Connection.CloseAsync();
+        await Wait.UntilAsync(async () => await admitted.Channel.MessageCountAsync("jobs") == 1);
 
         Task<AmqpClient> ConnectWithAsync(X509Certificate2Collection certificates) =>
             AmqpClient.ConnectAsync($"amqps://guest:guest@127.0.0.1:{port}", factory =>
