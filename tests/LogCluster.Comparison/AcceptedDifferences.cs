@@ -242,6 +242,9 @@ internal static class AcceptedDifferences
                 "Kafka sends only the code",
             { Own: "InvalidRequest", Kafka: "NotCoordinator" } when difference.Path.Contains("Partitions[-1]", StringComparison.Ordinal) =>
                 "we refuse a negative partition before we look for its coordinator",
+            { Own: "ProducerFenced", Kafka: "InvalidTxnState" }
+                when call.Name is "a commit after the timeout" or "commit in CompleteAbort, epoch before" =>
+                "Kafka 4.4 terminates a Streams application whose transaction has timed out (KAFKA-20785)",
             { Path: "HeartbeatIntervalMs", Own: "1000", Kafka: not "0" } => "a member that waits for its assignment comes back sooner",
             _ => Array.Find(Rules, rule => rule.IsFor(call, difference))?.Reason,
         };

@@ -69,7 +69,7 @@ public sealed class LastEpochTests
         {
             var again = _transactions.End(_worn, isCommit);
             Assert.Equal((ErrorCode.None, 1_000L, 0), (again.ErrorCode, again.ProducerId, again.ProducerEpoch));
-            Assert.Equal(ErrorCode.InvalidTxnState, _transactions.End(_worn, !isCommit).ErrorCode);
+            Assert.Equal(isCommit ? ErrorCode.InvalidTxnState : ErrorCode.ProducerFenced, _transactions.End(_worn, !isCommit).ErrorCode);
         }
     }
 

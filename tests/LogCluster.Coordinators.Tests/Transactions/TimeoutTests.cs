@@ -42,10 +42,7 @@ public sealed class TimeoutTests
     {
         _transactions.Version = version;
         var producer = TimeOut();
-        Assert.Equal(
-            version == 2 ? ErrorCode.InvalidTxnState : ErrorCode.ProducerFenced,
-            _transactions.End(producer, hasOwnEpoch: version == 2).ErrorCode
-        );
+        Assert.Equal(ErrorCode.ProducerFenced, _transactions.End(producer, hasOwnEpoch: version == 2).ErrorCode);
         var ending = Assert.Single(_transactions.Sent);
         Assert.Equal((false, version == 2, 1), (ending.IsCommit, ending.HasOwnEpoch, ending.Producer.ProducerEpoch));
     }

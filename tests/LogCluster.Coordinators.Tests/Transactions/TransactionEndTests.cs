@@ -71,7 +71,7 @@ public sealed class TransactionEndTests
         PrepareCommit abort 1 -> InvalidTxnState -1, PrepareCommit 2
         PrepareCommit abort 2 -> ConcurrentTransactions -1, PrepareCommit 2
         PrepareAbort commit 0 -> ProducerFenced -1, PrepareAbort 2
-        PrepareAbort commit 1 -> InvalidTxnState -1, PrepareAbort 2
+        PrepareAbort commit 1 -> ProducerFenced -1, PrepareAbort 2
         PrepareAbort commit 2 -> ConcurrentTransactions -1, PrepareAbort 2
         PrepareAbort abort 0 -> ProducerFenced -1, PrepareAbort 2
         PrepareAbort abort 1 -> None 2, PrepareAbort 2
@@ -83,7 +83,7 @@ public sealed class TransactionEndTests
         CompleteCommit abort 1 -> InvalidTxnState -1, CompleteCommit 2
         CompleteCommit abort 2 -> None 3, CompleteAbort 3
         CompleteAbort commit 0 -> ProducerFenced -1, CompleteAbort 2
-        CompleteAbort commit 1 -> InvalidTxnState -1, CompleteAbort 2
+        CompleteAbort commit 1 -> ProducerFenced -1, CompleteAbort 2
         CompleteAbort commit 2 -> InvalidTxnState -1, CompleteAbort 2
         CompleteAbort abort 0 -> ProducerFenced -1, CompleteAbort 2
         CompleteAbort abort 1 -> None 2, CompleteAbort 2

@@ -14,6 +14,17 @@ public sealed class KafkaStreamsTests
     [KafkaStreamsFact]
     public Task A_classic_group_counts_exactly_once() => CountAsync("classic");
 
+    [KafkaStreamsFact]
+    public async Task An_instance_survives_a_commit_after_its_transaction_timeout()
+    {
+        await using var node = await BrokerProcess.StartAsync("transaction.abort.timed.out.transaction.cleanup.interval.ms=200");
+        await using var application = new WordCount(node.Bootstrap, "classic", "stall.ms=12000");
+        await application.PrepareAsync();
+        application.Start(1);
+        await application.RunUntilAsync(WordCount.Alone);
+        await application.CompleteAsync();
+    }
+
     internal static async Task CountAsync(string protocol, bool isBalanced = false)
     {
         string[] settings =

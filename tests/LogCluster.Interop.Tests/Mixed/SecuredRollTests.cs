@@ -106,7 +106,9 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await using var application = new RunningApplication(clients, GroupProtocol.Classic, GroupProtocol.Consumer);
         await using var transactions = await StrictProducer.StartAsync(clients);
         await using var queue = await QueueApplication.StartAsync(clients, hasDeadLetters: kafkaHome is null);
-        await using var streams = new WordCount(clients, "streams", _files.JavaUserLogin);
+
+        // A Kafka coordinator terminates Streams when a slow failover outlasts the default transaction timeout (KAFKA-20785).
+        await using var streams = new WordCount(clients, "streams", [.. _files.JavaUserLogin, "transaction.timeout.ms=60000"]);
         await streams.PrepareAsync();
         streams.Start(1);
         using var producer = StockClient.Producer(clients, idempotent: true);

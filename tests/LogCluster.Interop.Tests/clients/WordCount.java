@@ -1,12 +1,19 @@
+import java.util.Map;
 import java.util.Properties;
+import java.util.concurrent.atomic.AtomicLong;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.Producer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
+import org.apache.kafka.streams.processor.internals.DefaultKafkaClientSupplier;
 
 /**
  * Counts the values of topic "words" exactly once, and writes every count to "counts". The arguments are settings, as KEY=VALUE. It keeps
  * printing its state and the numbers of its active tasks, of its standby tasks, and of the partitions whose endpoint it knows.
+ * The setting stall.ms delays its first commit, as an overloaded machine does.
  */
 public class WordCount {
     public static void main(String[] args) throws InterruptedException {
@@ -28,7 +35,7 @@ public class WordCount {
             .toStream()
             .mapValues(count -> count.toString())
             .to("counts");
-        var streams = new KafkaStreams(builder.build(), settings);
+        var streams = new KafkaStreams(builder.build(), settings, stalling(Long.parseLong(settings.getProperty("stall.ms", "0"))));
         streams.setUncaughtExceptionHandler(failure -> {
             failure.printStackTrace();
             return StreamThreadExceptionResponse.SHUTDOWN_APPLICATION;
@@ -38,6 +45,26 @@ public class WordCount {
             System.out.println(describe(streams));
             Thread.sleep(200);
         }
+    }
+
+    private static DefaultKafkaClientSupplier stalling(long stallMs) {
+        var remainingMs = new AtomicLong(stallMs);
+        return new DefaultKafkaClientSupplier() {
+            @Override
+            public Producer<byte[], byte[]> getProducer(Map<String, Object> config) {
+                return new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer()) {
+                    @Override
+                    public void commitTransaction() {
+                        try {
+                            Thread.sleep(remainingMs.getAndSet(0));
+                        } catch (InterruptedException e) {
+                            throw new IllegalStateException(e);
+                        }
+                        super.commitTransaction();
+                    }
+                };
+            }
+        };
     }
 
     private static String checked(String word) {

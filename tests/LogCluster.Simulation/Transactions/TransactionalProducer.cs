@@ -304,8 +304,7 @@ internal sealed class TransactionalProducer(ClusterWorkload workload, Transactio
                         transaction.Outcome = TransactionOutcome.Aborted;
                     return false;
                 case ErrorCode.InvalidTxnState when !commits || _hasOwnEpoch:
-                    // It has added nothing, or has committed before. Or it wanted to commit, and the coordinator has aborted it because it
-                    // took too long.
+                    // It has added nothing, or has committed before.
                     if (commits && !isUncertain)
                         transaction.Outcome = TransactionOutcome.Aborted;
                     return await InitAsync();

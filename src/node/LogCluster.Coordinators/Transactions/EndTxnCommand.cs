@@ -29,9 +29,10 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
             return (ErrorCode.None, true);
         if (HasOwnEpoch && !isRetry)
             return IsCommit ? (ErrorCode.InvalidTxnState, false) : (ErrorCode.None, true);
-        return current.State != TransactionState.Empty && failpoints.IsSameOutcome(IsCommit, current.IsCommitting)
-            ? (ErrorCode.None, false)
-            : (ErrorCode.InvalidTxnState, false);
+        if (current.State != TransactionState.Empty && failpoints.IsSameOutcome(IsCommit, current.IsCommitting))
+            return (ErrorCode.None, false);
+        // This commit is no retry: the coordinator has aborted its transaction. Streams recovers only from being fenced (KAFKA-20785).
+        return (isRetry && IsCommit ? ErrorCode.ProducerFenced : ErrorCode.InvalidTxnState, false);
     }
 
     /// <summary>True when this producer has ended its transaction, and did not get the response with its next epoch.</summary>
