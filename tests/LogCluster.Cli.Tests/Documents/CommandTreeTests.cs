@@ -43,14 +43,14 @@ public sealed partial class CommandTreeTests
         ("exchanges create", "new --bind old"),
         ("exchanges bind", "old.delayed other"),
         ("exchanges unbind", "old.delayed old"),
-        ("amqp vhosts create", "new"),
-        ("amqp users create", "new --generate"),
-        ("amqp permissions create", "app --read new"),
-        ("amqp topic-permissions create", "app new"),
-        ("amqp exchanges create", "new"),
-        ("amqp bindings create", "amq.direct amq.topic --destination-type exchange"),
-        ("amqp policies create", "new --pattern new --definition max-length=1"),
-        ("amqp operator-policies create", "new --pattern new --definition max-length=1"),
+        ("amqp vhosts set", "new"),
+        ("amqp users set", "new --generate"),
+        ("amqp permissions set", "app --read new"),
+        ("amqp topic-permissions set", "app new"),
+        ("amqp exchanges set", "new"),
+        ("amqp bindings set", "amq.direct amq.topic --destination-type exchange"),
+        ("amqp policies set", "new --pattern new --definition max-length=1"),
+        ("amqp operator-policies set", "new --pattern new --definition max-length=1"),
         ("schemas register", "old-value order.avsc"),
         ("schemas level", "--set FULL"),
         ("cluster forget", "2"),
@@ -190,7 +190,7 @@ public sealed partial class CommandTreeTests
         var logctl = new Logctl(node.Nodes[0].Bootstrap).With("LOGCLUSTER_USER", "app").With("LOGCLUSTER_PASSWORD", "secret");
         foreach (var (name, arguments) in AmqpChanges)
         {
-            var list = name.Replace("create", "list", StringComparison.Ordinal);
+            var list = name.Replace(" set", " list", StringComparison.Ordinal);
             var before = await logctl.LinesAsync(list);
             (await logctl.RunAsync($"{name} {arguments} --dry-run")).Failed(0, "Nothing was changed.");
             Assert.Equal(before, await logctl.LinesAsync(list));

@@ -28,7 +28,9 @@ public sealed class ReferencePageTests
         var own = help.Where(section => section[0] != "Description:" && !section[0].StartsWith("Exit codes:", StringComparison.Ordinal))
             .Select(section => string.Join('\n', section.Where(line => !commonOptions.Contains(FirstColumn(line)))))
             .Where(section => section != "Options:");
-        blocks.Add($"#{new string('#', command.Split(' ').Length)} logctl {command}");
+        // The parent may list an alias first, so the heading comes from the usage line.
+        var words = Section(help, "Usage:").First().Split(' ')[..(command.Split(' ').Length + 1)];
+        blocks.Add($"{new string('#', words.Length)} {string.Join(' ', words)}");
         blocks.Add(string.Join('\n', Section(help, "Description:")));
         blocks.Add(ReferencePage.Verbatim(string.Join("\n\n", own)));
         foreach (var name in CommandsIn(help))
