@@ -11,7 +11,7 @@ internal sealed class SamplingSchedule
     /// <summary>So many unused groups cost too little to make them wait.</summary>
     private const int UnusedPerRoundMin = 500;
 
-    /// <summary>The groups whose last verdict was <see cref="Condition.Stopped"/>, with the round of that verdict.</summary>
+    /// <summary>The groups whose last status was <see cref="Condition.Stopped"/>, with the round of that status.</summary>
     private readonly Dictionary<string, long> _stopped = new(StringComparer.Ordinal);
 
     private long _round;

@@ -6,7 +6,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of groups whose verdict is a problem, or that are paused. It does not wait to watch them.</summary>
+/// <summary>Warns about groups that are paused or have a problem status. It does not wait for further samples.</summary>
 internal static class GroupChecks
 {
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, CancellationToken cancellation)

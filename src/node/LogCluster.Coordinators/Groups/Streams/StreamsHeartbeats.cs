@@ -53,7 +53,7 @@ internal static class StreamsHeartbeats
 
     public static StreamsHeartbeatResult Rejected(Fault fault) => new(new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }, []);
 
-    /// <summary>A task that vanished with its topic is no mistake of the member, which only has to revoke it.</summary>
+    /// <summary>A task whose topic was deleted is not a member error; the member only has to revoke the task.</summary>
     private static Fault? CheckTasks(StreamsGroup group, StreamsHeartbeat heartbeat, MetadataImage image)
     {
         if (heartbeat is not { Request.MemberEpoch: > 0, Owned: { } reported } || group.LayoutIn(image) is not { Problem: null } layout)
