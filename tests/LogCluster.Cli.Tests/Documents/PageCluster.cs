@@ -8,7 +8,7 @@ namespace LogCluster.Cli.Tests.Documents;
 /// are the controllers. A name without a number is a cluster of its own. It plays the parts of ssh, systemctl, dpkg, and of exec in docker,
 /// and runs all other commands. Disposing kills the nodes.
 /// </summary>
-/// <param name="pageSettings">Settings that each node gets besides its addresses.</param>
+/// <param name="pageSettings">Additional settings for each node. The path /mnt/bucket stands for a shared temporary directory.</param>
 internal sealed partial class PageCluster(string[] hosts, string[] pageSettings) : IDisposable
 {
     public const string LoneHost = "localhost";
@@ -19,7 +19,7 @@ internal sealed partial class PageCluster(string[] hosts, string[] pageSettings)
     private bool _wasKafka;
 
     /// <summary>The nodes of the cluster to which the commands go.</summary>
-    public string[] Members => IsAlone(hosts[0]) ? hosts[..1] : hosts;
+    public string[] Members => IsAlone(hosts[0]) ? hosts[..1] : [.. hosts.Where(host => !IsAlone(host))];
 
     private IEnumerable<string> Brokers => Members.Where(host => RolesOf(host) != "controller");
 
@@ -47,6 +47,9 @@ internal sealed partial class PageCluster(string[] hosts, string[] pageSettings)
                 return "";
             case ["ssh", var host, "sudo", "systemctl", "stop" or "disable", ..]:
                 await StopAsync(host);
+                return "";
+            case ["ssh", var host, "sudo", "systemctl", "kill", ..]:
+                await StopAsync(host, Signals.Kill);
                 return "";
             case ["ssh", var host, "sudo", "dpkg", ..]:
                 await StopAsync(host);
@@ -84,17 +87,20 @@ internal sealed partial class PageCluster(string[] hosts, string[] pageSettings)
         await _running[host].ReadyAsync();
     }
 
-    private async Task StopAsync(string host)
+    private async Task StopAsync(string host, int signal = Signals.Terminate)
     {
         using var node = _running[host];
         _running.Remove(host);
-        await node.StopAsync();
+        await node.StopAsync(signal);
     }
 
     private string Configure(string host)
     {
         var folder = Directory.CreateDirectory(Path.Combine(_directory.Path, host)).FullName;
-        var settings = (IsAlone(host) ? LoneSettingsOf(host) : ClusterSettingsOf(host)).Concat(pageSettings);
+        var bucket = Directory.CreateDirectory(Path.Combine(_directory.Path, "bucket")).FullName;
+        var settings = (IsAlone(host) ? LoneSettingsOf(host) : ClusterSettingsOf(host)).Concat(
+            pageSettings.Select(setting => setting.Replace("/mnt/bucket", bucket, StringComparison.Ordinal))
+        );
         return _directory.Write($"{host}/server.properties", $"log.dirs={folder}/data\n{OnLoopback(string.Join('\n', settings))}\n");
     }
 
