@@ -69,6 +69,30 @@ public sealed class QueueRepairTests
     }
 
     [Fact]
+    public async Task Logctl_and_the_console_point_the_redrive_of_a_queue_to_its_dead_letter_queue()
+    {
+        const string Advice = "are in the queue jobs.DLQ";
+        await using var node = await StartAsync();
+        var logctl = new Logctl(node.Brokers.Bootstrap);
+        using var console = await ServedConsole.StartAsync(logctl);
+        await logctl.LinesAsync("queues create jobs --config x-queue-type=quorum --config x-auto-created=true");
+        await logctl.LinesAsync("queues publish jobs", "poison");
+        await logctl.LinesAsync("queues skip jobs --offset 0 --execute");
+        await logctl.UntilAsync("1", "queues describe jobs.DLQ", "ready");
+
+        // The queue is first empty, and then has a backlog.
+        for (var i = 0; i < 2; i++)
+        {
+            (await logctl.RunAsync("queues redrive jobs --execute")).Failed(1, Advice);
+            Assert.Contains(Advice, await console.RefusalAsync(HttpMethod.Get, "queue/redrive?name=jobs&vhost=%2F"));
+            Assert.Contains(Advice, await console.RefusalAsync(HttpMethod.Post, "queue/redrive?name=jobs&vhost=%2F"));
+            await logctl.LinesAsync("queues publish jobs", "waiting");
+        }
+
+        Assert.Contains("Sent 1 message", await console.CallAsync(HttpMethod.Post, "queue/redrive?name=jobs.DLQ&vhost=%2F"));
+    }
+
+    [Fact]
     public async Task A_redrive_omits_finished_letters_and_trusts_the_queues_that_lead_to_it()
     {
         await using var node = await StartAsync();

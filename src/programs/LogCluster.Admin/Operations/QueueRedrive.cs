@@ -22,6 +22,8 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         try
         {
             var plan = await redrive.PlanAsync(cancellation);
+            if (plan.Open.Count == 0)
+                await RejectSourceQueueAsync();
             var ofQueues = (await new ManagementClient(admin.Cluster).StorageAsync()).Where(one => one.Topic == one.Group);
             // The own topic of a declared queue has no other readers.
             var warnings = plan.Warnings.Except(ofQueues.Select(one => new PlanWarning.RecordsRepeated(one.Topic)));
@@ -29,6 +31,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         }
         catch (AdminException e) when (e.Fault == AdminFault.OriginUnknown)
         {
+            await RejectSourceQueueAsync();
             throw new AdminException(
                 $"Not all messages of {queue.Name} are dead letters that name their origin. "
                     + "Redrive the queue that holds the dead letters, select one origin, or move the messages.",
@@ -46,6 +49,13 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         if (EndsLetters(query))
             await EndRedrivenAsync(query, cancellation);
         return count;
+    }
+
+    /// <summary>Throws if the user has named a queue instead of its dead-letter queue, which would seem to be empty.</summary>
+    private async Task RejectSourceQueueAsync()
+    {
+        if (queue.IsDeclared && await new ManagementClient(admin.Cluster).FindQueueAsync(queue.Vhost, $"{queue.Name}.DLQ") is { } own)
+            throw new AdminException($"The dead letters of {queue.Name} are in the queue {own.Name}. Redrive that queue instead.");
     }
 
     /// <summary>The letters are the queue's own messages, and no consumer will take them.</summary>

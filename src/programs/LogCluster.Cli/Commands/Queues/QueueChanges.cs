@@ -222,8 +222,6 @@ internal static class QueueChanges
             var topic = context.Get(origin) is { } typed ? await context.Queues.TargetInAsync(queue.Vhost, typed) : null;
             var redrive = new QueueRedrive(context.Admin, queue, new(topic, Reason: context.Get(reason)));
             var plan = await redrive.PlanAsync(context.Cancellation);
-            if (plan.Open.Count == 0 && queue.IsDeclared)
-                await RejectSourceQueueAsync(context, queue);
             if (context.Get(execute))
                 await redrive.ApplyAsync(plan, context.Cancellation);
             using (var rows = context.List("No dead letters are left to redrive.", "origin", "messages", "action", "reason"))
@@ -238,14 +236,6 @@ internal static class QueueChanges
             if (plan.Open.Count > 0 || plan.Warnings.Count > 0)
                 ExecuteOption.Remind(context, execute, plan.Warnings);
         });
-    }
-
-    /// <summary>Throws if the user has named a queue instead of its dead-letter queue, which would seem to be empty.</summary>
-    private static async Task RejectSourceQueueAsync(CommandContext context, QueueInfo queue)
-    {
-        var queues = await new QueueSurvey(context.Admin, context.Cancellation).ListAsync(queue.Vhost);
-        if (queues.Find(other => other.Name == $"{queue.Name}.DLQ") is { } own)
-            throw new LogctlException($"The dead letters of {queue.Name} are in the queue {own.Name}. Redrive that queue instead.");
     }
 
     public static LogctlCommand Hold(CommonOptions common, bool isHeld)
