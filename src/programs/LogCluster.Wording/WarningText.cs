@@ -77,6 +77,8 @@ public static class WarningText
             PlanWarning.OriginsUnverified w =>
                 $"The redrive leaves {Plural.Of(w.Count, "message")} whose origin headers were set by a publisher. "
                     + "To send those elsewhere, use logctl queues move.",
+            PlanWarning.MessagesExpired w => $"The expiry time of {Plural.Of(w.Count, "message")} has passed. Qpid JMS consumers return "
+                + "expired messages to the dead-letter queue, unless they connect with jms.localMessageExpiry=false.",
             PlanWarning.ConsumersPaused => "The consumers pause briefly, and then resume.",
             PlanWarning.MessageSkipped => "This message is discarded, and never redelivered. Other messages are not affected.",
             PlanWarning.RedrivenLettersEnded =>

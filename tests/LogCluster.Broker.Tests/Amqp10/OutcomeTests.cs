@@ -96,6 +96,48 @@ public sealed class OutcomeTests
             }
         );
 
+    [Theory]
+    [InlineData(300, false)]
+    [InlineData(60_000, true)]
+    public void An_undeliverable_message_reaches_the_dead_letter_queue_unless_it_has_expired(int ttlMs, bool isKept) =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                var (sender, worker) = (await client.SenderAsync("jobs"), await client.ReceiverAsync("jobs"));
+                await sender.SendAsync("prefetched", ExpiringAt(broker.ClientTime.GetUtcNow().AddMilliseconds(ttlMs)));
+                await sender.SendAsync("poison");
+                var (prefetched, poison) = (await worker.NextAsync(), await worker.NextAsync());
+                await broker.Delay(TimeSpan.FromMilliseconds(400));
+
+                worker.Settle(prefetched, Descriptor.Modified, true, true);
+                worker.Settle(poison, Descriptor.Modified, true, true);
+
+                Assert.Null(await worker.NextAsync(TimeSpan.FromSeconds(10)));
+                Assert.Equal(isKept ? ["prefetched", "poison"] : ["poison"], await channel.DrainAsync("jobs.DLQ"));
+            }
+        );
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_client_side_expiry_never_discards_a_dead_letter(bool isAutoCreated) =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                if (!isAutoCreated)
+                    await channel.DeclareAsync("retry", new() { ["x-queue-type"] = "quorum", ["x-delivery-limit"] = 0 });
+                var retry = await client.ReceiverAsync("retry");
+                await channel.DeclareAsync("jobs", new() { ["x-dead-letter-exchange"] = "", ["x-dead-letter-routing-key"] = "retry" });
+                await (await client.SenderAsync("jobs")).SendAsync("job", ExpiringAt(broker.ClientTime.GetUtcNow().AddSeconds(-1)));
+
+                retry.Settle(await retry.NextAsync(), Descriptor.Modified, true, true);
+
+                if (!isAutoCreated)
+                    Assert.Equal("Detach amqp:precondition-failed", await retry.ErrorAsync());
+                Assert.Equal("job", (await (await client.ReceiverAsync(isAutoCreated ? "retry.DLQ" : "retry")).NextAsync()).Body);
+            }
+        );
+
     [Fact]
     public void Annotations_survive_a_restart_and_reach_the_dead_letter()
     {
@@ -228,4 +270,7 @@ public sealed class OutcomeTests
                 Assert.Equal(["urgent", "ordinary", "delayed"], receiver.Deliveries.Select(delivery => delivery.Body));
             }
         );
+
+    private static TypedValue ExpiringAt(DateTimeOffset time) =>
+        Composite(Descriptor.Properties, [.. new object?[8], time.ToUnixTimeMilliseconds()]);
 }

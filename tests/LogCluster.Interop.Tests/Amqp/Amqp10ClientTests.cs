@@ -248,6 +248,30 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     }
 
     [Fact]
+    public async Task An_expired_dead_letter_is_redriven_unchanged_and_only_after_a_confirmation()
+    {
+        var session = await ConnectAsync();
+        await Logctl("queues create offers-expired").RunAsync();
+        await Logctl("queues create offers --config x-dead-letter-exchange= --config x-dead-letter-routing-key=offers-expired").RunAsync();
+        using var sent = new Message("tea") { Properties = new() { AbsoluteExpiryTime = DateTime.UnixEpoch.AddDays(1) } };
+        await new SenderLink(session, "out", "offers").SendAsync(sent);
+        await Wait.UntilAsync(async () =>
+            (await Logctl("queues peek offers-expired").OutputAsync()).Contains("tea", StringComparison.Ordinal)
+        );
+
+        foreach (var command in new[] { "queues redrive offers-expired", "deadletters redrive offers-expired --target offers" })
+        {
+            Assert.Contains("jms.localMessageExpiry=false", (await Logctl(command).TryAsync()).Errors);
+            Assert.Contains("Nothing was redriven", (await Logctl($"{command} --execute").TryAsync()).Errors);
+        }
+
+        await Logctl("queues redrive offers-expired --allow-expired --execute").RunAsync();
+        using var again = await new ReceiverLink(session, "in", "offers").ReceiveAsync(Wait.DefaultTimeout);
+        Assert.Equal(("tea", sent.Properties.AbsoluteExpiryTime), (again.Body, again.Properties.AbsoluteExpiryTime));
+        await session.Connection.CloseAsync();
+    }
+
+    [Fact]
     public async Task A_wrong_password_is_rejected()
     {
         await using var secured = await AmqpNodes.StartWithVariablesAsync("RABBITMQ_DEFAULT_USER=shop", "RABBITMQ_DEFAULT_PASS=secret");

@@ -62,7 +62,8 @@ internal sealed class ConsumeLink : OutgoingLink, IConsumerOwner
         var (hasFailed, isUndeliverable, annotations) = (modified.Next().Flag == true, modified.Next().Flag == true, modified.Next());
         var settlement =
             outcome.Descriptor == Descriptor.Accepted ? Settlement.Accepted
-            : outcome.Descriptor == Descriptor.Rejected || isUndeliverable ? Settlement.Rejected
+            : outcome.Descriptor == Descriptor.Rejected ? Settlement.Rejected
+            : isUndeliverable ? Settlement.Undeliverable
             : hasFailed ? Settlement.Requeued
             : Settlement.Returned;
         _consumer.Settle(tag, settlement, annotations, transaction);

@@ -152,7 +152,10 @@ public sealed class ConsumerHolds
             case Settlement.Accepted:
                 _window.Accept(record);
                 break;
-            case Settlement.Rejected:
+            case Settlement.Undeliverable when _window.HasOutlivedOwnTtl(record):
+                _window.BeginArchiving(record, DeathReason.Expired);
+                break;
+            case Settlement.Rejected or Settlement.Undeliverable:
                 _window.BeginArchiving(record, DeathReason.Rejected);
                 break;
             case Settlement.Requeued:

@@ -439,6 +439,10 @@ public sealed class DeliveryWindow
     /// <summary>A member may get a record again that it holds under the lock of a former leader.</summary>
     internal bool MayRepeat(OpenRecord record) => record.Offset >= _log.Start && !IsExpired(record);
 
+    /// <summary>Ignores the TTL of the queue and all grace periods, which a client does not know.</summary>
+    internal bool HasOutlivedOwnTtl(OpenRecord record) =>
+        !SuspendsExpiry && record.Facts.TimestampMs >= 0 && record.Facts.TtlMs <= _wallClockMs - record.Facts.TimestampMs;
+
     /// <summary>The record has just got a member's lock as its holder.</summary>
     internal void OnLocked(OpenRecord record)
     {

@@ -17,6 +17,9 @@ public enum Settlement : sbyte
 
     /// <summary>It goes back as a redelivery, but no attempt has failed. Release 0.9.0 does not know this.</summary>
     Returned,
+
+    /// <summary>It has expired if its own TTL has passed, and is otherwise rejected. Release 0.10.0 does not know this.</summary>
+    Undeliverable,
 }
 
 /// <summary>What the kinds of <see cref="Settlement"/> have in common.</summary>

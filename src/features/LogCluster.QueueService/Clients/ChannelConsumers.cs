@@ -438,6 +438,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             }
 
             Deliver(consumer.Tag, new(message.IsRedelivered, message.FailureCount), content);
+            var hasIgnoredExpiry = content.IsDeadLetter && content.Properties.IgnoredExpiryMs is not null;
             content.Release();
             if (message.GroupHash != 0 && !consumer.Browses)
                 feed.Attachment.OwnGroup((uint)message.GroupHash, message.Offset);
@@ -445,7 +446,11 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
                 feed.Bookmark = message.Bookmark;
             else
                 Track(
-                    new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch) { HasFailedBefore = message.FailureCount > 0 },
+                    new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch)
+                    {
+                        HasFailedBefore = message.FailureCount > 0,
+                        HasIgnoredExpiry = hasIgnoredExpiry,
+                    },
                     consumer.NoAck && !channel.HasFailed
                 );
             feed.Forwarded = (feed.Forwarded.Count + 1, feed.Forwarded.Bytes + message.Content.Length);

@@ -69,6 +69,9 @@ internal sealed record UnsettledDelivery(ulong Tag, Attachment Attachment, Chann
     /// <summary>Whether an earlier delivery of the message has failed.</summary>
     public bool HasFailedBefore { get; init; }
 
+    /// <summary>Whether the message is or was a dead letter, and has an absolute expiry time.</summary>
+    public bool HasIgnoredExpiry { get; init; }
+
     /// <summary>The acknowledgement deadline, on the monotonic clock.</summary>
     public long TimeoutAtMs { get; set; }
 }

@@ -25,6 +25,9 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     private int _selectorObjects;
     private (string Exchange, string Key)? _topic;
 
+    /// <summary>Whether the link closes to retain a dead letter. That must not use up the delivery limit of its messages.</summary>
+    private bool _retainsDeadLetter;
+
     public LinkConsumer(QueueConnection connection, IConsumerOwner owner)
         : base(connection, owner)
     {
@@ -119,6 +122,19 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
     {
         Touch();
         var delivery = _consumers.Unsettled.Select(tag, multiple: false)[0];
+        if (outcome == Settlement.Undeliverable)
+        {
+            // Qpid JMS reports this outcome for any message whose absolute expiry time has passed.
+            var options = delivery.Attachment.Options;
+            if (delivery.HasIgnoredExpiry && options is { DeadLetterExchange: null, KeepsRejected: false })
+            {
+                RetainDeadLetter(delivery.Attachment.Queue, transaction);
+                return;
+            }
+
+            outcome = options.OwnDeadLetterQueue is not null && transaction is null ? outcome : Settlement.Rejected;
+        }
+
         var isDropped = annotations.IsMap && !delivery.Attachment.HasRoomForAnnotations;
         if (isDropped)
             Session.Node.Metrics?.DroppedAnnotations.Add(1);
@@ -173,7 +189,7 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         // A close by the broker must flag messages as redelivered, but repeated restarts must not use up their delivery limit.
         foreach (var delivery in _consumers.Unsettled.All.Where(one => Session.IsForced && one.HasFailedBefore).ToList())
             _consumers.Settle(delivery, Settlement.Returned);
-        return isOrderly ? _consumers.CloseAfterTransactionsAsync() : _consumers.CloseAsync();
+        return isOrderly || _retainsDeadLetter ? _consumers.CloseAfterTransactionsAsync() : _consumers.CloseAsync();
     }
 
     private static void CheckSelector(string selector)
@@ -208,6 +224,16 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         {
             return false;
         }
+    }
+
+    private void RetainDeadLetter(AmqpQueue queue, ClientTransaction? transaction)
+    {
+        var reason =
+            $"undeliverable-here would discard a dead letter of {queue} that has an absolute expiry time; "
+            + "set jms.localMessageExpiry=false to consume the message, or settle it as rejected to discard it";
+        _retainsDeadLetter = true;
+        transaction?.Fail(reason);
+        _owner.Fail(AmqpException.Precondition(reason));
     }
 
     private void FlushReplies()

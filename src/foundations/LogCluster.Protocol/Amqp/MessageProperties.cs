@@ -31,6 +31,10 @@ public readonly record struct MessageProperties(ReadOnlyMemory<byte> Bytes)
         : Sections.TtlMs is { } ms ? $"{ms}"
         : null;
 
+    /// <summary>The absolute expiry time of a dead letter in Unix milliseconds, or null. Only clients still apply it.</summary>
+    public long? IgnoredExpiryMs =>
+        IsAmqp10 && !Sections.Expires && Sections[PropertyField.AbsoluteExpiryTime].Number is > 0 and var ms ? ms : null;
+
     /// <summary>The array of further routing keys that consumers see. Application properties of AMQP 1.0 never route.</summary>
     public Field? VisibleKeys => IsAmqp10 ? FieldOf(Sections.Annotations[PropertyConversion.CcAnnotation]) : Basic.Headers.Find("CC");
 

@@ -41,6 +41,10 @@ public sealed record DeadLetter(
     /// <summary>Whether a redrive sends this one of the <see cref="OwnHeaders"/>. The record has already waited for its delay.</summary>
     internal static bool IsRedriven(string header) => header != QueueHeaders.RedriveOf && !QueueHeaders.IsTiming(header);
 
+    /// <summary>Returns whether the absolute expiry time of an AMQP 1.0 message has passed. A redrive must not change that time.</summary>
+    internal bool IsExpiredAt(long wallClockMs) =>
+        Record.Header(MessageHead.Header) is not null && MessageHead.PropertiesOf(Record.Headers).IgnoredExpiryMs <= wallClockMs;
+
     public static DeadLetter Of(ConsumedRecord record)
     {
         if (record.Header(QueueHeaders.DeadKeyless) is not null)

@@ -82,6 +82,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
             )
             {
                 Unverified = old.Unverified + (letter.IsOriginFromPublisher && !isRedriven ? 1 : 0),
+                Expired = old.Expired + (!isRedriven && letter.IsExpiredAt(admin.Cluster.Time.WallClockMs()) ? 1 : 0),
             };
         }
 
@@ -203,4 +204,7 @@ public sealed record DeadLetterCount(DeadLetterFilter Kind, long Count, long Red
 
     /// <summary>The waiting letters whose origin only their publisher states.</summary>
     internal long Unverified { get; init; }
+
+    /// <summary>The waiting letters whose AMQP 1.0 absolute expiry time has passed.</summary>
+    internal long Expired { get; init; }
 }

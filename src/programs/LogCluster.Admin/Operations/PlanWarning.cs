@@ -108,5 +108,8 @@ public abstract record PlanWarning
     /// <summary>A redrive leaves these messages, because only their publishers say where they came from.</summary>
     public sealed record OriginsUnverified(long Count) : PlanWarning;
 
+    /// <summary>The broker delivers these redriven messages, but Qpid JMS returns them by default, because they have expired.</summary>
+    public sealed record MessagesExpired(long Count) : PlanWarning;
+
     public sealed record LoginEnds(string User) : PlanWarning;
 }

@@ -50,8 +50,11 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         if (target is not null)
             await admin.Cluster.RequireTopicAsync(target);
         var open = (await new DeadLetterClient(admin).CountAsync(query, cancellation)).FindAll(count => count.Waiting > 0);
+        List<PlanWarning> warnings = open.Sum(count => count.Expired) is > 0 and var expired
+            ? [new PlanWarning.MessagesExpired(expired)]
+            : [];
         if (target is not null)
-            return new(open, []);
+            return new(open, warnings);
         if (open.Where(count => count.Kind.Topic is null).Sum(count => count.Waiting) is > 0 and var unknown)
             throw new AdminException(
                 $"The origin of {Plural.Of(unknown, "record")} of {query.Topic} is unknown.",
@@ -66,7 +69,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         var origins = open.Select(count => count.Kind.Topic!).Distinct(StringComparer.Ordinal).ToList();
         await RequireTrustAsync(origins);
         var metadata = await admin.Cluster.DescribeAsync(origins);
-        List<PlanWarning> warnings = [.. origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name))];
+        warnings.AddRange(origins.Select(metadata.Require).Select(origin => new PlanWarning.RecordsRepeated(origin.Name)));
         if (_trusted is { RestsOnHeaders: true })
             warnings.Add(new PlanWarning.OriginsFromHeaders(query.Topic, origins));
         if (unverifiedCount > 0)

@@ -124,7 +124,7 @@ internal static class DeadLettersCommand
     {
         var topic = new Argument<string>("topic") { Description = "The dead-letter topic." };
         var target = Parameter.WithValue<string?>("--target", "TOPIC", "Send the records to this topic instead of their origin.");
-        var execute = ExecuteOption.Create();
+        var (allowExpired, execute) = (AllowExpiredOption.Create(), ExecuteOption.Create());
         var command = new LogctlCommand(
             "redrive",
             "Redrive each dead letter to its origin once, with a reset delivery count. If interrupted, rerun it to resume.",
@@ -134,6 +134,7 @@ internal static class DeadLettersCommand
         {
             topic,
             target,
+            allowExpired,
             execute,
         };
         var selection = new DeadLetterOptions(command);
@@ -143,6 +144,8 @@ internal static class DeadLettersCommand
             var to = await context.Queues.OptionalTargetAsync(query.Topic, context.Get(target));
             using var redrive = new Redrive(context.Admin, query, to);
             var plan = await redrive.PlanAsync(context.Cancellation);
+            if (context.Get(execute))
+                AllowExpiredOption.Require(context, allowExpired, plan);
             var action = ExecuteOption.Action(context, execute, "send");
             using (
                 var rows = context.List("No dead letters are left to redrive.", "origin", "group", "records", "target", "action", "reason")

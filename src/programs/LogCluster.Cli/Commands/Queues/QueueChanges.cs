@@ -205,7 +205,7 @@ internal static class QueueChanges
             "Only messages that were dead-lettered from this queue or topic."
         );
         var reason = Parameter.WithValue<string?>("--reason", "TEXT", "Only messages whose dead-letter reason contains this text.");
-        var execute = ExecuteOption.Create();
+        var (allowExpired, execute) = (AllowExpiredOption.Create(), ExecuteOption.Create());
         var command = new LogctlCommand(
             "redrive",
             "Redrive each dead letter in a queue to its origin once. "
@@ -215,6 +215,7 @@ internal static class QueueChanges
         {
             origin,
             reason,
+            allowExpired,
             execute,
         };
         return command.WithQueueChange(common, async (context, queue) =>
@@ -223,7 +224,11 @@ internal static class QueueChanges
             var redrive = new QueueRedrive(context.Admin, queue, new(topic, Reason: context.Get(reason)));
             var plan = await redrive.PlanAsync(context.Cancellation);
             if (context.Get(execute))
+            {
+                AllowExpiredOption.Require(context, allowExpired, plan);
                 await redrive.ApplyAsync(plan, context.Cancellation);
+            }
+
             using (var rows = context.List("No dead letters are left to redrive.", "origin", "messages", "action", "reason"))
             {
                 foreach (var count in plan.Open)
