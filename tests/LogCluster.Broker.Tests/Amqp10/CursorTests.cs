@@ -121,7 +121,7 @@ public sealed class CursorTests
             async (_, client, channel) =>
             {
                 Assert.Equal("Detach amqp:invalid-field", await client.AttachAsync(JmsSource("jobs", "n =")).ErrorAsync());
-                var costly = await client.AttachAsync(JmsSource("jobs", $"s LIKE '%{new string('a', 9_000)}b%'"));
+                var costly = await client.AttachAsync(JmsSource("jobs", $"s LIKE '%{new string('a', 9_000)}_b%'"));
 
                 await (await client.SenderAsync("jobs")).SendAsync(
                     "job",

@@ -82,8 +82,31 @@ public sealed class SelectorSyntaxTests
             Assert.Throws<FormatException>(() => Matches(string.Concat(Enumerable.Repeat(prefix, 50_000))))
         );
         var fields = new JmsFields(Order);
-        MessageSelector.Parse($"long LIKE '%{new string('a', 20_000)}b%'")!.Matches(fields);
+        MessageSelector.Parse($"long LIKE '%{new string('a', 20_000)}_b%'")!.Matches(fields);
         Assert.InRange(fields.Steps, 1_000_001, 1_010_000);
+    }
+
+    [Fact]
+    public void Literal_patterns_and_many_properties_take_linear_work()
+    {
+        var fields = new JmsFields(Order);
+        Assert.False(MessageSelector.Parse($"long LIKE '%{new string('a', 20_000)}b%'")!.Matches(fields));
+        Assert.InRange(fields.Steps, 1, 50_000);
+
+        var missing = string.Join(" OR ", Enumerable.Range(0, 1_000).Select(n => $"p{n} = 1"));
+        Assert.True(MessageSelector.Parse($"{missing} OR n = 10")!.Matches(fields));
+        Assert.InRange(fields.Steps, 1, 150_000);
+    }
+
+    [Fact]
+    public void A_literal_segment_is_found_after_a_partial_match()
+    {
+        var random = new Random(1);
+        for (var i = 0; i < 5_000; i++)
+        {
+            var (text, part) = (random.GetString("ab", 30), random.GetString("ab", random.Next(8)));
+            Assert.True(text.Contains(part, StringComparison.Ordinal) == Matches($"'{text}' LIKE '%{part}%'"), $"{text} {part}");
+        }
     }
 
     [Fact]

@@ -242,17 +242,63 @@ public sealed class SubscriptionTests
             }
         );
 
-    [Fact]
-    public void A_message_that_is_too_costly_to_route_names_the_subscription() =>
+    [Theory]
+    [InlineData(200, 50)]
+    [InlineData(50_000, 1)]
+    public void Costly_selectors_neither_fail_nor_throttle_a_publisher_and_miss_no_match(int valueLength, int count) =>
         Amqp10Nodes.Run(
             async (broker, client, _) =>
             {
-                await DurableAsync(await broker.OpenAmqp10Async(clientId: "shop"), $"s LIKE '%{new string('a', 9_000)}b%'");
-                var properties = Described(Descriptor.ApplicationProperties, new Table { ["s"] = new string('a', 50_000) });
+                var (shop, value) = (await broker.OpenAmqp10Async(clientId: "shop"), new string('a', valueLength));
+                List<Amqp10Link> links =
+                [
+                    await DurableAsync(shop, name: "all"),
+                    await DurableAsync(shop, $"s LIKE '%{new string('a', 9_000)}b%' OR s LIKE '%a'", "literal"),
+                    await DurableAsync(shop, $"s LIKE '%{new string('_', 100)}b%' OR s LIKE '%a'", "wildcards"),
+                    await DurableAsync(
+                        shop,
+                        $"{string.Concat(Enumerable.Range(0, 2_000).Select(n => $"p{n} = 1 OR "))}s LIKE '%a'",
+                        "names"
+                    ),
+                ];
+                var (sender, start) = (await TopicAsync(client), broker.ClientTime.GetUtcNow());
 
-                var outcome = await (await TopicAsync(client)).SendAsync(Message("costly", properties));
+                for (var i = 0; i < count; i++)
+                {
+                    var outcome = await sender.SendAsync("price", Described(Descriptor.ApplicationProperties, new Table { ["s"] = value }));
+                    Assert.Equal(Descriptor.Accepted, outcome);
+                }
 
-                Assert.Contains("amq.sub.shop.audit", outcome[0][1].Text);
+                Assert.InRange(broker.ClientTime.GetUtcNow() - start, TimeSpan.Zero, TimeSpan.FromSeconds(1));
+                foreach (var link in links)
+                    Assert.Equal(count, (await link.TakeAsync()).Count);
+            }
+        );
+
+    [Fact]
+    public void A_selector_beyond_the_budget_of_its_topic_is_rejected_and_replaces_nothing() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                var (shop, costly) = (await broker.OpenAmqp10Async(clientId: "shop"), $"s LIKE '%{new string('_', 300)}b%'");
+                await (await DurableAsync(shop, "n >= 0")).DetachAsync(closes: false);
+                await (await TopicAsync(client)).SendNumbersAsync(1);
+                var rivals = Enumerable.Range(0, 3).Select(_ => SubscribeAsync("prices", costly)).ToList();
+                await Task.WhenAny(Task.WhenAll(rivals));
+                var admitted = await Assert.Single(rivals, rival => rival.IsCompletedSuccessfully);
+
+                var replacing = DurableAsync(shop, costly);
+                Assert.Equal("Detach amqp:precondition-failed", await replacing.ErrorAsync());
+                Assert.Contains("too costly for the topic 'prices'", replacing.Exception!.Message);
+                Assert.Equal(["0"], await (await DurableAsync(shop, "n >= 0")).TakeAsync());
+                Assert.Equal("Detach amqp:precondition-failed", await SubscribeAsync("#", costly).ErrorAsync());
+                await SubscribeAsync("prices", "s LIKE '%a cheap pattern%'");
+                await SubscribeAsync("orders", costly);
+                await admitted.DetachAsync();
+                await SubscribeAsync("prices", costly);
+
+                Task<Amqp10Link> SubscribeAsync(string topic, string selector) =>
+                    client.AttachAsync(JmsSource(topic, selector, capabilities: "topic"));
             }
         );
 

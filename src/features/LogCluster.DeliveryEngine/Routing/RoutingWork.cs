@@ -13,26 +13,23 @@ public sealed class RoutingWork(long stepsMax)
     public const int FreeSteps = 1_000;
 
     private long _steps;
+    private long _selectorSteps;
 
     /// <summary>The match has stopped early, so its result is incomplete and must not be used.</summary>
     public bool IsExceeded => _steps > stepsMax;
 
     /// <summary>The steps beyond those that any message may take; see <see cref="RoutingThrottle"/>.</summary>
-    public long ChargedSteps => Math.Max(0, _steps - FreeSteps);
-
-    /// <summary>The filter that has taken the most steps, for error messages; null if none has run.</summary>
-    public (object? Filter, long Steps) Costliest { get; private set; }
+    public long ChargedSteps => Math.Max(0, _steps - FreeSteps) + Math.Max(0, _selectorSteps - stepsMax);
 
     /// <summary>False if the caller must stop instead.</summary>
     public bool TrySpend(long steps) => (_steps += steps) <= stepsMax;
 
-    /// <summary>The same for the evaluation of a filter.</summary>
-    public bool TrySpend(long steps, object filter)
-    {
-        Costliest = steps > Costliest.Steps ? (filter, steps) : Costliest;
-        return TrySpend(steps);
-    }
-
     /// <summary>The same for reading a key or headers of this size.</summary>
     public bool TryRead(int bytes) => TrySpend(1 + (bytes / ReadCostDivisor));
+
+    /// <summary>
+    /// Counts the evaluation of a selector. Subscribers cause this work, so it fails no message, and only its excess over the limit is
+    /// charged to the publisher.
+    /// </summary>
+    public void AddSelector(long steps) => _selectorSteps += steps;
 }

@@ -249,10 +249,7 @@ internal sealed class ChannelPublisher
         if (_session.ClientId.Length > 0)
             routed.Queues.RemoveAll(IsOwnNoLocal);
         if (work.IsExceeded)
-            throw AmqpException.Precondition(
-                $"the message is too costly to route from {exchange}; "
-                    + (work.Costliest.Filter is { } queue ? $"{queue} has the costliest selector" : "use fewer or shorter keys")
-            );
+            throw AmqpException.Precondition($"the message is too costly to route from {exchange}; use fewer or shorter keys");
     }
 
     private bool IsOwnNoLocal(AmqpQueue queue) =>

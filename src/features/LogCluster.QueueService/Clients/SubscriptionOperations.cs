@@ -33,9 +33,12 @@ internal readonly struct SubscriptionOperations(ClientSession session)
             );
         if (known is not null)
         {
-            // Nothing is deleted unless its replacement can be bound.
+            // Nothing is deleted unless its replacement can be created and bound.
             _ = session.FindQueue(name, AclOperation.Create);
             _ = session.FindQueue(name, AclOperation.Write);
+            var (user, topology) = (session.Connection.Caller.Principal, session.Topology);
+            if (SelectorBudget.FaultOf(wanted, session.VirtualHost, user, () => topology.Queues) is { } fault)
+                throw AmqpException.Precondition(fault);
             await DeleteAsync(known);
         }
 

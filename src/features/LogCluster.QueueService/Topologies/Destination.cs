@@ -1,6 +1,5 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
@@ -87,6 +86,9 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// <summary>The user whose share of the queue memory budget is charged.</summary>
     public Principal MemoryUser => Options.Declaration.Declarer ?? Tenants.UserOf(Record.Resource);
 
+    /// <summary>The user who created the queue. Unlike the owner, it is also known without an authorizer, and never changes.</summary>
+    public Principal? Creator => Caller.TryParse(record.Creator)?.Principal;
+
     /// <summary>Whether this is the hidden queue of a delayed exchange.</summary>
     public bool IsDelayQueue => record.DelayedExchange.Length > 0;
 
@@ -96,7 +98,8 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// <summary>The topic subscription whose messages the queue stores; null for other queues.</summary>
     public Subscription? Subscription { get; } = Subscription.Of(record);
 
-    private MessageSelector? Selector => field ??= MessageSelector.Parse(Subscription?.Selector);
+    /// <summary>The selector of its subscription; null without one.</summary>
+    public MessageSelector? Selector => field ??= MessageSelector.Parse(Subscription?.Selector);
 
     public QueueOptions Options { get; private set; } = new(record, policy: null);
 
@@ -128,14 +131,10 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
                 : 0
         );
 
-    /// <summary>
-    /// Returns whether the queue's subscription wants a routed message. A wildcard must not bypass the subscriber's topic permission.
-    /// </summary>
-    public bool IsSubscribedTo(AmqpExchange source, string key, SelectorInput message, Authorizer authorizer, RoutingWork work) =>
-        (
-            RouteOwner.CallerOf(record.Owner) is not { } subscriber
-            || new AmqpAccess(authorizer, subscriber, "a subscription").PermitsKey(PermissionKind.Read, source, key)
-        ) && (Selector is null || (Selector.Matches(message) is var matches && work.TrySpend(message.Steps, this) && matches));
+    /// <summary>Returns whether the subscriber may read a topic. A wildcard must not bypass its topic permission.</summary>
+    public bool MayReceive(AmqpExchange source, string key, Authorizer authorizer) =>
+        RouteOwner.CallerOf(record.Owner) is not { } subscriber
+        || new AmqpAccess(authorizer, subscriber, "a subscription").PermitsKey(PermissionKind.Read, source, key);
 
     public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {

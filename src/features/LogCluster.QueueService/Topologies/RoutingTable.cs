@@ -81,7 +81,8 @@ internal sealed record RoutingTable
     {
         if (ById.GetValueOrDefault(exchangeId) is not AmqpExchange first)
             return null;
-        HashSet<Destination> visited = [first];
+        // The value is the result of the target's selector, which several matching bindings must not evaluate again.
+        var visited = new Dictionary<Destination, bool> { [first] = true };
         List<AmqpExchange> exchanges = [first];
         List<AmqpBinding> matches = [];
         Destination? denied = null;
@@ -125,18 +126,28 @@ internal sealed record RoutingTable
                 return false;
             }
 
-            if (
-                target is AmqpQueue { Subscription: not null } subscribed
-                && !subscribed.IsSubscribedTo(source, keys[0], fields ??= new(properties), authorizer, work)
-            )
+            if (target is AmqpQueue { Subscription: not null } subscribed && !subscribed.MayReceive(source, keys[0], authorizer))
                 return false;
-            if (!visited.Add(target))
-                return true;
+            if (visited.TryGetValue(target, out var isSelected))
+                return isSelected;
+            visited[target] = isSelected = IsSelectedBy(target);
+            if (!isSelected)
+                return false;
             if (target is AmqpQueue queue)
                 queues.Add(queue);
             else
                 exchanges.Add((AmqpExchange)target);
             return true;
+        }
+
+        // The SelectorBudget bounds this work. An abandoned evaluation would have to lose or reject the message.
+        bool IsSelectedBy(Destination target)
+        {
+            if (target is not AmqpQueue { Subscription.Selector.Length: > 0, Selector: { } selector })
+                return true;
+            var isMatch = selector.Matches(fields ??= new(properties) { StepsMax = long.MaxValue });
+            work.AddSelector(fields.Steps);
+            return isMatch;
         }
     }
 

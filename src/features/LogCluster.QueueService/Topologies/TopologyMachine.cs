@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -102,6 +103,12 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
                 ReplyCode.PreconditionFailed,
                 $"cannot declare queue '{queue.Name}': queue limit in vhost '{queue.VirtualHost}' ({limit}) is reached"
             );
+        if (
+            !isRestored
+            && Subscription.Of(queue) is { } wanted
+            && SelectorBudget.FaultOf(wanted, queue.VirtualHost, Caller.TryParse(queue.Creator)?.Principal, () => State.Queues) is { } fault
+        )
+            return Refusal(ReplyCode.PreconditionFailed, fault);
         queue = CopyOf(queue);
         queue.Id = isRestored ? queue.Id : node.NewId();
         queue.Phase = (sbyte)(queue.Topic.Length == 0 ? QueuePhase.Ready : QueuePhase.Creating);

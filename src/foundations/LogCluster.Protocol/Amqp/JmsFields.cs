@@ -11,11 +11,16 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
     /// <summary>Searching this many bytes of properties costs one step.</summary>
     private const int ReadCostDivisor = 4;
 
+    /// <summary>The number of searches after which the application properties are indexed, so that their cost stops growing.</summary>
+    private const int SearchesMax = 8;
+
     private MessageSections? _sections;
+    private Dictionary<string, TypedValue>? _index;
+    private int _searchCount;
 
     protected override object? Read(string identifier)
     {
-        Steps += properties.Bytes.Length / ReadCostDivisor;
+        Steps += _index is null ? properties.Bytes.Length / ReadCostDivisor : 1;
         var message = _sections ??= properties.ToSections();
         return identifier switch
         {
@@ -33,12 +38,20 @@ public sealed class JmsFields(MessageProperties properties) : SelectorInput
             "JMSXGroupID" => message[PropertyField.GroupId].Text,
             "JMSXGroupSeq" => message[PropertyField.GroupSequence].Number,
             "JMSXUserID" => message.UserId,
-            _ => ValueOf(Find(message.ApplicationProperties, identifier)),
+            _ => ValueOf(Find(message, identifier)),
         };
     }
 
-    private static TypedValue Find(TypedValue map, string name) =>
-        Ascii.IsValid(name) ? map[name] : map.Entries.FirstOrDefault(entry => entry.Key.Text == name).Value;
+    private TypedValue Find(MessageSections message, string name)
+    {
+        if (_index is null && ++_searchCount <= SearchesMax && Ascii.IsValid(name))
+            return message.ApplicationProperties[name];
+        _index ??= message
+            .ApplicationProperties.Entries.Where(entry => entry.Key.IsText)
+            .DistinctBy(entry => entry.Key.Text, StringComparer.Ordinal)
+            .ToDictionary(entry => entry.Key.Text!, entry => entry.Value, StringComparer.Ordinal);
+        return _index.GetValueOrDefault(name);
+    }
 
     private static object? ValueOf(TypedValue value) =>
         value.IsNull ? null : value.Text ?? (object?)value.Number ?? (object?)value.Flag ?? (object?)value.ToField().Real ?? value.Code;

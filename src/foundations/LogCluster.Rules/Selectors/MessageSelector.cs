@@ -6,11 +6,22 @@ namespace LogCluster.Rules.Selectors;
 /// </summary>
 public sealed class MessageSelector
 {
+    /// <summary>The length of the property values that <see cref="EstimatedSteps"/> assumes.</summary>
+    private const int TypicalValueLength = 256;
+
     private readonly Expression _root;
 
-    private MessageSelector(string text) => (Text, _root) = (text, new SelectorParser(text).Parse());
+    private MessageSelector(string text)
+    {
+        var parser = new SelectorParser(text);
+        (Text, _root) = (text, parser.Parse());
+        EstimatedSteps = (text.Length / 4) + parser.Patterns.Sum(pattern => pattern.SearchStepsOf(TypicalValueLength));
+    }
 
     public string Text { get; }
+
+    /// <summary>The work of one evaluation for typical property values. It grows at most linearly with their length.</summary>
+    public long EstimatedSteps { get; }
 
     /// <summary>The correlation id that every matching message has, which lets a queue use an index; null if there is none.</summary>
     public string? CorrelationId => _root.CorrelationId;
@@ -35,9 +46,10 @@ public abstract class SelectorInput
 {
     public const string CorrelationIdName = "JMSCorrelationID";
 
-    private const int StepsMax = 1_000_000;
-
     private readonly Dictionary<string, object?> _values = new(StringComparer.Ordinal);
+
+    /// <summary>The work after which an evaluation is abandoned.</summary>
+    public long StepsMax { get; init; } = 1_000_000;
 
     /// <summary>The work of the last evaluation, in steps of about ten nanoseconds.</summary>
     public long Steps { get; protected internal set; }

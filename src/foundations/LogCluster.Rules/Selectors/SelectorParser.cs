@@ -22,6 +22,9 @@ internal sealed class SelectorParser(string text)
     private Token _token;
     private int _depth;
 
+    /// <summary>The LIKE patterns that <see cref="Parse"/> has found.</summary>
+    public List<LikePattern> Patterns { get; } = [];
+
     public Expression Parse()
     {
         Advance();
@@ -115,6 +118,7 @@ internal sealed class SelectorParser(string text)
         if (escape is { Length: not 1 })
             throw SelectorLexer.Error(index, "the ESCAPE of this pattern must be one character");
         var like = new LikePattern(pattern, escape?[0]);
+        Patterns.Add(like);
         return Condition(input => operand.Evaluate(input) is { } value ? value is string found && like.Matches(found, input) : null);
     }
 
