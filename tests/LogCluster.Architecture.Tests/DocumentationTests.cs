@@ -8,6 +8,23 @@ public sealed partial class DocumentationTests
     /// <summary>Builds and runs create the files below these folders.</summary>
     private static readonly string[] CreatedFolders = ["artifacts/", "data/"];
 
+    /// <summary>The names from JMS, Spring and ActiveMQ that the guides quote.</summary>
+    private static readonly string[] JavaNames =
+    [
+        "ActiveMQ.DLQ",
+        "ActiveMQConnectionFactory",
+        "BlobMessage",
+        "Consumer.A.VirtualTopic.T",
+        "JMSRedelivered",
+        "JMSXDeliveryCount",
+        "JmsConnectionFactory",
+        "JmsPoolConnectionFactory",
+        "JmsTemplate",
+        "QueueBrowser",
+        "TransactionRolledBackException",
+        "VirtualTopic.T",
+    ];
+
     /// <summary>The names in each source file.</summary>
     private static readonly Lazy<List<HashSet<string>>> Sources = new(() =>
         [.. Repository.Files.Where(file => Path.GetExtension(file) is ".cs" or ".kmsg").Select(NamesIn)]
@@ -35,7 +52,9 @@ public sealed partial class DocumentationTests
     [MemberData(nameof(Documents))]
     public void Types_and_members_in_backticks_exist(string document)
     {
-        var missing = CodeSpans(document).Where(span => Name().IsMatch(span) && !IsInSources(span) && !IsFile(span));
+        var missing = CodeSpans(document)
+            .Except(JavaNames, StringComparer.Ordinal)
+            .Where(span => Name().IsMatch(span) && !IsInSources(span) && !IsFile(span));
         Assert.True(!missing.Any(), $"{document} names what no source file has: {string.Join(", ", missing)}");
     }
 
@@ -82,9 +101,9 @@ public sealed partial class DocumentationTests
     [GeneratedRegex(@"(?<!`)`(?<code>[^`\n]+)`(?!`)", RegexOptions.ExplicitCapture)]
     private static partial Regex CodeSpan();
 
-    /// <summary>Matches all pages except decision records, generated references, and guides that quote JAAS, ACL or JMS names.</summary>
+    /// <summary>Matches all pages except decision records, generated references, and guides that quote JAAS or ACL names.</summary>
     [GeneratedRegex(
-        @"^docs/(?!decisions/|reference/(?!errors)|security/(authentication|quotas|users)|develop/jms|migrate/from-activemq).*\.md$",
+        @"^docs/(?!decisions/|reference/(?!errors)|security/(authentication|quotas|users)).*\.md$",
         RegexOptions.ExplicitCapture
     )]
     private static partial Regex Guide();
