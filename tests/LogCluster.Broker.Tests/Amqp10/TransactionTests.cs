@@ -164,6 +164,30 @@ public sealed class TransactionTests
         );
 
     [Fact]
+    public void A_fan_out_beyond_the_memory_fails_at_once_and_frees_its_copies() =>
+        Amqp10Nodes.Run(
+            async (broker, client, _) =>
+            {
+                List<Amqp10Link> subscribers = [];
+                for (var i = 0; i < 40; i++)
+                    subscribers.Add(await client.AttachAsync(JmsSource("prices", capabilities: "topic")));
+                var (memory, sender) = (broker.Node.Budgets!.AmqpTemporary, await client.SenderAsync(Prices));
+                memory.Charge(memory.FreeBytes - 1_000_000);
+                var (large, start) = (await DeclareAsync(client), broker.ClientTime.GetUtcNow());
+                await large.SendAsync(sender, new('x', 30_000));
+
+                Assert.Matches("pool 'AMQP temporary queues'.*memory limit", await large.DischargeAsync());
+
+                Assert.InRange(broker.ClientTime.GetUtcNow() - start, TimeSpan.Zero, Amqp10Nodes.Moment);
+                var (fitting, body) = (await DeclareAsync(client), new string('y', 20_000));
+                await fitting.SendAsync(sender, body);
+                Assert.Null(await fitting.DischargeAsync());
+                foreach (var subscriber in subscribers)
+                    Assert.Equal([body], await subscriber.TakeAsync());
+            }
+        );
+
+    [Fact]
     public void A_commit_fails_if_another_consumer_has_received_its_message() =>
         Amqp10Nodes.Run(
             async (_, client, channel) =>

@@ -119,7 +119,9 @@ internal sealed class CommitWriter(
                 ErrorCode.InvalidRecordState => $"a message of {queue} was delivered again or removed before the commit",
                 ErrorCode.RecordListTooLarge =>
                     $"{queue} can prepare at most {PreparedSettlements.RangesMax} ranges of consecutive messages; commit more often",
-                _ => $"{queue} is temporary, and has no memory for its copy of the messages; commit more often, or use durable queues",
+                _ => $"{queue} is temporary, and has no memory for its copy of the messages in the pool 'AMQP temporary queues', "
+                    + "an eighth of its node's heap; commit more often, use durable queues or subscriptions, "
+                    + "or raise the node's memory limit",
             }
         );
     }
