@@ -136,6 +136,8 @@ public static class FindingText
             Finding.RouteStopped f => f.Description,
             Finding.SubscriberSlow f => $"the {QueueText.TitleOf(f.Subscription)} is too slow, and blocks its publishers. "
                 + $"Find it with: logctl queues consumers {QueueText.WordsFor(f.Queue, f.Vhost)}",
+            Finding.SubscriptionUnbound f => $"the {QueueText.TitleOf(f.Subscription)} has no binding, and misses every message. "
+                + $"Reconnect its consumer to repair it, or run: logctl queues delete {QueueText.WordsFor(f.Queue, f.Vhost)}",
             Finding.SubscriptionAbandoned f => $"the {QueueText.TitleOf(f.Subscription)} has no consumer, and uses {Units.Size(f.Bytes)}. "
                 + $"If it is abandoned, run: logctl queues delete {QueueText.WordsFor(f.Queue, f.Vhost)}",
             Finding.Ownerless f =>

@@ -25,6 +25,8 @@ public static class QueueText
         if (Array.Find(queue.Bindings, binding => binding.IsDead) is { } dead)
             yield return $"The binding from {dead.Source} routes nothing, because the user who created it no longer has the required "
                 + "permission. Recreate it as another user.";
+        if (queue.IsUnbound)
+            yield return "It is not bound to its topic, so it misses every message. Reconnect its consumer to restore the binding.";
         if (queue is { IsFull: true, Subscription: not null })
             yield return "It is full, so the publishers of its topic are blocked.";
         if (queue.MissingExchange is { } missing)
@@ -53,6 +55,7 @@ public static class QueueText
         queue switch
         {
             { IsDeclared: true, Figures.Ready: null } => "Down",
+            { IsUnbound: true } => "Unbound",
             { HasOnlyUnmatched: true } => "Unmatched",
             { Diagnosed: { Verdict.Condition: Condition.Stopped or Condition.NoMembers } diagnosed } => HoldsDeadLetters(diagnosed)
                 ? "DeadLetters"

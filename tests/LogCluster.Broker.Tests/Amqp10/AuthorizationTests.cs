@@ -192,6 +192,23 @@ public sealed class AuthorizationTests : RabbitUserFixture
         Expect(404, "admin", "GET exchanges/bank/amq.delay");
     }
 
+    [Fact]
+    public void A_subscription_without_its_binding_is_reported_until_a_consumer_repairs_it()
+    {
+        var source = JmsSource("prices", isDurable: true, capabilities: ["topic", "shared", "global"]);
+        Connect("""{"configure":".*","write":"","read":".*"}""");
+        Node.Broker.Run(async () =>
+            Assert.Equal("Detach amqp:unauthorized-access", await _client.AttachAsync(source, name: "audit|global").ErrorAsync())
+        );
+        Assert.True((bool?)Call("admin", "GET queues/bank/amq.sub..audit").Json!["unbound"]);
+
+        Expect(204, "admin", "PUT permissions/bank/shop", All);
+        Node.Broker.Run(() => _client.AttachAsync(source, name: "audit|global"));
+
+        Expect(400, "admin", "DELETE bindings/bank/e/amq.topic/q/amq.sub..audit/prices");
+        Assert.Null(Call("admin", "GET queues/bank/amq.sub..audit").Json!["unbound"]);
+    }
+
     private void Connect(string permission)
     {
         Expect(201, "admin", "PUT permissions/bank/shop", permission);

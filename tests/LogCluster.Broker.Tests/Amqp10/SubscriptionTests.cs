@@ -38,6 +38,23 @@ public sealed class SubscriptionTests
         );
 
     [Fact]
+    public void A_subscription_cannot_be_unbound_from_its_topic() =>
+        Amqp10Nodes.Run(
+            async (broker, client, channel) =>
+            {
+                const string Queue = "amq.sub.shop.audit";
+                var link = await DurableAsync(await broker.OpenAmqp10Async(clientId: "shop"));
+                await channel.BindAsync(Queue, "amq.topic", "other");
+                await channel.CallAsync("queue.unbind", Queue, "amq.topic", "other");
+
+                Assert.Equal(406, await channel.CallAsync("queue.unbind", Queue, "amq.topic", "prices").RefusalAsync());
+
+                await (await TopicAsync(client)).SendAsync("price");
+                Assert.Equal(["price"], await link.TakeAsync());
+            }
+        );
+
+    [Fact]
     public void Similar_names_are_different_subscriptions_with_their_own_dead_letter_queues() =>
         Amqp10Nodes.Run(
             async (broker, client, channel) =>

@@ -284,6 +284,36 @@ public sealed class Amqp10ClientTests(AmqpFixture node) : IClassFixture<AmqpFixt
     }
 
     [Fact]
+    public async Task Logctl_reports_a_subscription_without_its_binding()
+    {
+        await using var own = await AmqpNodes.StartAsync(
+            1,
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "allow.everyone.if.no.acl.found=true"
+        );
+        await OwnLogctl("acls add ANONYMOUS all topic/amq.sub.*").RunAsync();
+        await OwnLogctl("acls add ANONYMOUS write topic/amq.sub.* --deny").RunAsync();
+        var connection = await Connection.Factory.CreateAsync(new Address(own.UriOf(1)), new Open { ContainerId = "shop" });
+        var source = new Source
+        {
+            Address = "prices",
+            Durable = 2,
+            ExpiryPolicy = new Symbol("never"),
+            Capabilities = [new Symbol("topic")],
+        };
+
+        // The subscription is created, but its binding is denied.
+        var link = new ReceiverLink(new Session(connection), "audit", source, onAttached: null);
+        await Wait.UntilAsync(() => link.IsClosed);
+
+        Assert.Contains("audit of client shop to the topic prices has no binding", (await OwnLogctl("health").TryAsync()).Output);
+        Assert.Matches(@"prices\s+audit\s+shop.*Unbound", await OwnLogctl("queues subscriptions").OutputAsync());
+        await connection.CloseAsync();
+
+        Tool OwnLogctl(string command) => new(Executables.Logctl, ["-b", own.Brokers.Bootstrap, .. command.Split(' ')]);
+    }
+
+    [Fact]
     public async Task Health_requires_no_owner_for_delivery_delays()
     {
         await using var own = await AmqpNodes.StartAsync(

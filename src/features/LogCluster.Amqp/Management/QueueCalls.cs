@@ -131,6 +131,8 @@ internal sealed class QueueCalls(ApiCall call)
             row["missing_dead_letter_exchange"] = exchange;
         if (queue.Subscription is { } subscription)
             row["subscription"] = RowOf(subscription);
+        if (queue.RequiredTopic is not null && !call.Topology.BindingsTo(queue).Exists(one => queue.IsTopicBinding(one.Source, one.Record)))
+            row["unbound"] = true;
         if (!isRunning)
             return row;
         if (leaders.Exists(leader => leader.HasOnlyUnmatched))

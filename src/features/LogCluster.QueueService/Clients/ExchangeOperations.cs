@@ -155,6 +155,10 @@ internal readonly struct ExchangeOperations(ClientSession session)
         var known = session.Topology.FindBinding(binding);
         if (target is AmqpQueue queue && (known is not null || !request.Unbinds))
             session.Unlocked(queue);
+        if (request.Unbinds && known is not null && target is AmqpQueue subscribed && subscribed.IsTopicBinding(source, binding))
+            throw AmqpException.Precondition(
+                $"cannot unbind {target} from its topic, because the JMS subscription would miss messages; unsubscribe, or delete the queue"
+            );
         if (!request.Unbinds && FaultOf(IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments), request) is { } fault)
             throw AmqpException.Precondition(fault);
         // Binding again transfers ownership, so that a service keeps its bindings when its credentials are rotated.

@@ -136,6 +136,13 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
         RouteOwner.CallerOf(record.Owner) is not { } subscriber
         || new AmqpAccess(authorizer, subscriber, "a subscription").PermitsKey(PermissionKind.Read, source, key);
 
+    /// <summary>The key with which a durable or shared subscription must be bound; null for other queues, and for a renamed copy.</summary>
+    public string? RequiredTopic => Subscription is { IsPrivate: false } own && own.QueueName == Name ? own.Topic : null;
+
+    /// <summary>Returns whether a binding of the queue subscribes it to its <see cref="RequiredTopic"/>.</summary>
+    public bool IsTopicBinding(Destination source, BindingRecord binding) =>
+        source.Name == Subscription.Exchange && binding.Key == RequiredTopic;
+
     public override void Follow(IReadOnlyList<AmqpPolicy> matching)
     {
         base.Follow([.. matching.Where(policy => AutoCreatedQueues.Accepts(this, policy))]);

@@ -178,6 +178,7 @@ public sealed class ManagementClient(Cluster cluster)
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
             Subscription = row["subscription"] is { } subscription ? SubscriptionOf(subscription) : null,
             HasOnlyUnmatched = (bool?)row["unmatched"] == true,
+            IsUnbound = (bool?)row["unbound"] == true,
             IsFull = (bool?)row["full"] == true,
             Limit = (string?)row["topic"] == (string?)row["group"] ? new(LimitOf("max-length"), LimitOf("max-length-bytes")) : default,
             Consumers = [.. row["consumer_details"]?.AsArray().Select(one => ConsumerOf(one!)) ?? []],
@@ -345,6 +346,9 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     /// <summary>Whether messages are ready, but no consumer's selector matches any of them.</summary>
     public bool HasOnlyUnmatched { get; init; }
+
+    /// <summary>Whether the queue is a subscription that lacks the binding to its topic, and so receives no messages.</summary>
+    public bool IsUnbound { get; init; }
 
     /// <summary>Whether the queue is temporary, and had no room for its last message.</summary>
     public bool IsFull { get; init; }

@@ -30,6 +30,7 @@ public abstract record Finding
                 or RestoreIncomplete
                 or RestoreUnreleased
                 or SubscriberSlow
+                or SubscriptionUnbound
                 or SubscriptionAbandoned;
 
     public sealed record NoService : Finding;
@@ -183,6 +184,9 @@ public abstract record Finding
 
     /// <summary>The temporary queue of a subscriber is full, and blocks the publishers of its topic.</summary>
     public sealed record SubscriberSlow(SubscriptionRow Subscription, string Queue, string Vhost) : Finding;
+
+    /// <summary>A durable or shared subscription lacks the binding to its topic, and so misses every message.</summary>
+    public sealed record SubscriptionUnbound(SubscriptionRow Subscription, string Queue, string Vhost) : Finding;
 
     /// <summary>A durable subscription without a consumer uses much disk space.</summary>
     public sealed record SubscriptionAbandoned(SubscriptionRow Subscription, string Queue, string Vhost, long Bytes) : Finding;

@@ -4,7 +4,7 @@ using LogCluster.Admin.Nodes;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Warns of JMS subscriptions that block their publishers or fill a disk.</summary>
+/// <summary>Warns of JMS subscriptions that miss messages, block their publishers or fill a disk.</summary>
 internal static class SubscriptionChecks
 {
     private const long AbandonedBytesMax = 1_000_000_000;
@@ -20,6 +20,8 @@ internal static class SubscriptionChecks
             .ToLookup(log => log.Partition.Topic, log => log.Bytes, StringComparer.Ordinal);
         foreach (var queue in queues)
         {
+            if (queue is { IsUnbound: true, Subscription: { } unbound })
+                yield return new Finding.SubscriptionUnbound(unbound, queue.Name, queue.Vhost);
             if (queue is { IsFull: true, Subscription: { } slow })
                 yield return new Finding.SubscriberSlow(slow, queue.Name, queue.Vhost);
             else if (IsUnattended(queue) && largeLogs.Contains(queue.Topic!))

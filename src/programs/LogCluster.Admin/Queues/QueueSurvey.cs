@@ -70,6 +70,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
             Limit = queue.Limit,
             Subscription = queue.Subscription,
             HasOnlyUnmatched = queue.HasOnlyUnmatched,
+            IsUnbound = queue.IsUnbound,
             IsFull = queue.IsFull,
         };
 
@@ -147,6 +148,9 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
 
     /// <inheritdoc cref="AmqpQueueRow.HasOnlyUnmatched"/>
     public bool HasOnlyUnmatched { get; init; }
+
+    /// <inheritdoc cref="AmqpQueueRow.IsUnbound"/>
+    public bool IsUnbound { get; init; }
 
     /// <inheritdoc cref="AmqpQueueRow.IsFull"/>
     public bool IsFull { get; init; }

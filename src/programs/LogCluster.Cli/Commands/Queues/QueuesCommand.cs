@@ -180,13 +180,25 @@ internal static class QueuesCommand
                 "selector",
                 "ready",
                 "consumers",
+                "status",
                 "queue",
                 "vhost"
             );
             foreach (var queue in queues.OrderBy(queue => queue.Subscription?.Topic, StringComparer.Ordinal))
             {
                 if (queue is { Subscription: { } one, Figures: var (ready, _, consumers) })
-                    rows.Write(one.Topic, one.Name, one.ClientId, one.Kind, one.Selector, ready, consumers, queue.Name, queue.Vhost);
+                    rows.Write(
+                        one.Topic,
+                        one.Name,
+                        one.ClientId,
+                        one.Kind,
+                        one.Selector,
+                        ready,
+                        consumers,
+                        StatusOf(queue),
+                        queue.Name,
+                        queue.Vhost
+                    );
             }
         });
     }

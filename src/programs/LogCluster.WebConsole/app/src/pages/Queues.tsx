@@ -74,6 +74,7 @@ export function Queues() {
               ["Subscription", (row) => <Link href={queuePath(row.queue)}>{visible(row.name) || "unnamed"}</Link>, "prose"],
               ["Client id", (row) => visible(row.clientId), "prose"],
               ["Kind", (row) => row.kind],
+              ["Status", (row) => <Badge tone={toneOf(row.queue)}>{asStatus(row.queue.condition)}</Badge>],
               ["Selector", (row) => visible(row.selector), "code"],
               ["Ready", (row) => asCount(row.queue.figures.ready), "number"],
               ["Consumers", (row) => asCount(row.queue.figures.consumers), "number"],
