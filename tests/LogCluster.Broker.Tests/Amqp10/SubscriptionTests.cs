@@ -319,6 +319,20 @@ public sealed class SubscriptionTests
             }
         );
 
+    [Fact]
+    public void A_binding_cannot_add_a_costly_selector_to_another_topic() =>
+        Amqp10Nodes.Run(
+            async (broker, _, channel) =>
+            {
+                await DurableAsync(await broker.OpenAmqp10Async(clientId: "shop"), "s LIKE '%a_b%'");
+
+                Assert.Equal(406, await channel.BindAsync("amq.sub.shop.audit", "amq.topic", "orders").RefusalAsync());
+                var other = await broker.OpenAmqpAsync();
+                await other.DeclareExchangeAsync("prices", "fanout");
+                Assert.Equal(406, await other.BindAsync("amq.sub.shop.audit", "prices").RefusalAsync());
+            }
+        );
+
     private static Task<Amqp10Link> TopicAsync(Amqp10Client client) =>
         client.AttachAsync(Composite(Descriptor.Target, ["prices", .. new object?[5], "topic"]));
 

@@ -159,6 +159,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
             throw AmqpException.Precondition(
                 $"cannot unbind {target} from its topic, because the JMS subscription would miss messages; unsubscribe, or delete the queue"
             );
+        if (!request.Unbinds && target is AmqpQueue selective && SelectorBudget.IsBypassedBy(selective, source, request.Key))
+            throw AmqpException.Precondition($"cannot bind {target} to another topic, because its selector is costly; subscribe instead");
         if (!request.Unbinds && FaultOf(IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments), request) is { } fault)
             throw AmqpException.Precondition(fault);
         // Binding again transfers ownership, so that a service keeps its bindings when its credentials are rotated.

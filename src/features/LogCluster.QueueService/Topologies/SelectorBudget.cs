@@ -34,6 +34,13 @@ internal static class SelectorBudget
                 + "or delete unused subscriptions";
     }
 
+    /// <summary>Returns whether a binding would evaluate a costly selector for a topic whose budget does not include it.</summary>
+    public static bool IsBypassedBy(AmqpQueue queue, AmqpExchange source, string key) =>
+        queue.Subscription is { Topic: var topic }
+        && (source.Name, key) != (Subscription.Exchange, topic)
+        && (source.Name, source.Record.Type, key) != (topic, "direct", "")
+        && CostOf(queue.Selector) > 0;
+
     private static long CostOf(MessageSelector? selector) => Math.Max(0, (selector?.EstimatedSteps ?? 0) - FreeSteps);
 
     private static bool MayOverlap(string left, string right) =>
