@@ -40,19 +40,22 @@ def connect_1_0(address):
     return proton.utils.BlockingConnection(f"amqps://{address}", ssl_domain=domain, sni=args.name or address.split(":")[0], **options)
 
 
+def relay(connection):
+    receiver = connection.create_receiver("/queues/jobs")
+    message = receiver.receive(timeout=60)
+    receiver.accept()
+    receiver.close()
+    connection.create_sender("/queues/jobs").send(message)
+    connection.close()
+
+
 with connect(args.addresses[0]) as connection:
     channel = connection.channel()
     channel.confirm_delivery()
     channel.queue_declare("jobs", durable=True)
     channel.basic_publish("", "jobs", "Hello from AMQP", mandatory=True)
 
-relay = connect_1_0(args.addresses[0])
-receiver = relay.create_receiver("/queues/jobs")
-message = receiver.receive(timeout=60)
-receiver.accept()
-receiver.close()
-relay.create_sender("/queues/jobs").send(message)
-relay.close()
+relay(connect_1_0(args.addresses[0]))
 
 with connect(args.addresses[-1]) as connection:
     channel = connection.channel()
