@@ -8,6 +8,7 @@ using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
+using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;
@@ -39,6 +40,7 @@ public sealed class QueueNode : ILinkReceiver
     private readonly CoordinatorLeadership _leadership;
     private readonly LeaderTable _leaders;
     private readonly QueueFrontend _frontend;
+    private readonly DelaySurvey _delays;
     private readonly QueueCleaner _cleaner;
     private readonly CoordinatorBridge _transactions;
 
@@ -59,10 +61,11 @@ public sealed class QueueNode : ILinkReceiver
         _topologyLeader = new(node, _provisioner);
         _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
         _frontend = new(node, topology, _links, new(topology, _links, node));
+        _delays = new(topology, _links, node);
         _leaders = new(
             topology,
             _provisioner,
-            new(node, topology, _frontend.Writers, new DeadLetterQueueCreator(_frontend).Request),
+            new(node, topology, _frontend.Writers, _delays, new DeadLetterQueueCreator(_frontend).Request),
             _links,
             node
         );
@@ -193,6 +196,9 @@ public sealed class QueueNode : ILinkReceiver
                 break;
             case DelayBacklog question:
                 _node.Spawn(async () => _links.Respond(message, await DelayBackpressure.ServeAsync(question, _node)));
+                break;
+            case DelayInquiry inquiry:
+                _links.Respond(message, _delays.Serve(inquiry));
                 break;
             case QueueAppend append:
                 _leaders.Post(append.Queue, 0, message);

@@ -1,5 +1,8 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 
@@ -47,6 +50,26 @@ internal static class Amqp10Nodes
 
         byte[] MessageOf(int n) =>
             Amqp10Client.Message($"{n}", [.. sections, Amqp10Client.Described(Descriptor.ApplicationProperties, new Table { ["n"] = n })]);
+    }
+
+    /// <summary>Returns the message section that delays a delivery from now on.</summary>
+    public static TypedValue DeliveryDelayOf(this TimeProvider time, int seconds) =>
+        Amqp10Client.Described(
+            Descriptor.MessageAnnotations,
+            new Table { ["x-opt-delivery-time"] = time.GetUtcNow().AddSeconds(seconds).ToUnixTimeMilliseconds() }
+        );
+
+    /// <summary>Makes a topic reject all records, or accept them again.</summary>
+    public static async Task BlockAsync(this TestConnection connection, string topic, bool isBlocked = true)
+    {
+        var change = new IncrementalAlterConfigsRequest.AlterConfigsResource
+        {
+            ResourceType = ConfigResource.TopicType,
+            ResourceName = topic,
+            Configs = [new() { Name = "max.message.bytes", Value = isBlocked ? "1" : "1000000" }],
+        };
+        var response = await connection.CallAsync(new IncrementalAlterConfigsRequest { Resources = [change] }, version: 1);
+        Assert.Equal(ErrorCode.None, response.Responses[0].ErrorCode);
     }
 
     /// <summary>Expects an error from the node, and returns its performative and condition.</summary>

@@ -32,6 +32,8 @@ internal sealed class Exchange
     /// <summary>Tables and log reads of small messages stay below this size.</summary>
     private const int LargeBytesMin = 4 << 20;
 
+    private static int PendingPageBytes => Knob.Of(128 << 10);
+
     /// <summary>Its log has the records of producers, and the store between them.</summary>
     private readonly Partition _partition;
 
@@ -113,6 +115,9 @@ internal sealed class Exchange
 
     /// <summary>The number of offsets that it could read now.</summary>
     public long UnreadCount => Math.Max(0, _partition.LastStableOffset - State.Position);
+
+    /// <summary>The next offset to read.</summary>
+    public long Position => State.Position;
 
     private ExchangeState State => _context.State;
 
@@ -250,6 +255,23 @@ internal sealed class Exchange
                 : due.Concat(_schedule.All.Take(ListedEntriesMax).OfType<Scheduled>().Select(Describe));
         report.Pending = [.. listed.Take(pendingMax)];
         return report;
+    }
+
+    /// <summary>
+    /// Lists the scheduled and the due messages in pages, between which turns may run. A message that is pending throughout is listed at
+    /// least once.
+    /// </summary>
+    public IEnumerable<IEnumerable<ExchangeMessage>> ListPending()
+    {
+        foreach (var page in _schedule.Pages(PendingPageBytes))
+            yield return MessagesOf(page);
+        Store.WriteShared();
+        var end = new StoreKey(State.NextSerial, 0);
+        foreach (var page in _outboxes.Busy.SelectMany(outbox => outbox.Queue.PagesBelow(end, PendingPageBytes)))
+            yield return MessagesOf(page);
+
+        static IEnumerable<ExchangeMessage> MessagesOf(List<StoreEntry> page) =>
+            page.Where(entry => entry.Value is not null).Select(entry => ExchangeMessages.Decode(entry.Value));
     }
 
     private long UnreadSinceMs()

@@ -17,6 +17,8 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// </summary>
 public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoch, ExchangeServices services)
 {
+    private const int CatchUpTicksMax = 10;
+
     /// <summary>Messages with shorter delays leave from memory, without being written as tables.</summary>
     private static readonly TimeSpan FreeMemoryAfter = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan SleepMax = TimeSpan.FromDays(1);
@@ -105,6 +107,36 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
                 return null;
             }
         });
+
+    /// <summary>
+    /// Shows a visitor each message that was committed before this call and stays pending during it, in short steps between the turns.
+    /// Returns false if the exchange is not loaded, or does not catch up with its log. Throws <see cref="IOException"/>.
+    /// </summary>
+    public async Task<bool> TryVisitPendingAsync(Action<ExchangeMessage> visit)
+    {
+        var (exchange, endOffset) = await InTurnAsync(() => (_exchange, partition.HighWatermark.Current));
+        for (var ticks = 0; await InTurnAsync(() => exchange?.Position < endOffset); ticks++)
+        {
+            if (ticks == CatchUpTicksMax)
+                return false;
+            await Task.Delay(Tick, services.Time);
+        }
+
+        using var pages = exchange?.ListPending().GetEnumerator();
+        while (pages is not null)
+        {
+            await Task.Yield();
+            using var turn = await _turn.AcquireAsync();
+            if (_exchange != exchange || !IsLeading)
+                break;
+            if (!pages.MoveNext())
+                return true;
+            foreach (var message in pages.Current)
+                visit(message);
+        }
+
+        return false;
+    }
 
     private async Task LeadAsync()
     {

@@ -36,6 +36,9 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <summary>All messages by time, with null for each cancelled one.</summary>
     public IEnumerable<Scheduled?> All => _byTime.All().Select(entry => entry.Value is null ? null : ScheduledOf(entry));
 
+    /// <inheritdoc cref="SortedTree.PagesBelow"/>
+    public IEnumerable<List<StoreEntry>> Pages(int pageBytes) => _byTime.PagesBelow(StoreKey.Max, pageBytes);
+
     /// <param name="atMs">The time of its delivery, or of its next check-back.</param>
     public void Add(ExchangeMessage message, long atMs)
     {

@@ -58,6 +58,16 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     public IEnumerable<StoreEntry> WithHigh(long high) =>
         Range(new(high, long.MinValue), new(high, long.MaxValue)).Where(entry => entry.Value is not null);
 
+    /// <summary>The entries and tombstones below a key, in pages of about this size. The tree may change between two pages.</summary>
+    public IEnumerable<List<StoreEntry>> PagesBelow(StoreKey end, int pageBytes)
+    {
+        for (var from = StoreKey.Min; from < end && StoreEntry.Split(Range(from, end), pageBytes).FirstOrDefault() is { } page; )
+        {
+            from = page[^1].Key.Next();
+            yield return page;
+        }
+    }
+
     public ReadOnlyMemory<byte>? Find(StoreKey key) => Range(key, key).FirstOrDefault().Value;
 
     /// <summary>Makes a change in memory only. A new leader replays the changes since the last checkpoint with it.</summary>

@@ -479,5 +479,6 @@ internal sealed record ForwardServices(
     AmqpContext Node,
     TopologyCache Topology,
     WriterTable Writers,
+    DelaySurvey Delays,
     Func<AmqpQueue, bool> RequestDeadLetterQueue
 );

@@ -52,6 +52,7 @@ internal sealed class QueueLeader
     private readonly DeadLetterRouter _router;
     private readonly QueueConsumers _consumers;
     private readonly TransactionParticipant _transactions;
+    private readonly QueueLifetime _lifetime;
     private readonly Alarm _alarm;
     private readonly Mailbox<Command> _inbox = new();
 
@@ -63,13 +64,9 @@ internal sealed class QueueLeader
     /// <summary>Whether a closing channel is waiting for the next write and for the delivery of its dead letters.</summary>
     private bool _isUrgent;
     private bool _hadConsumers;
-    private long? _expiresMs;
     private long _storeAtMs = long.MaxValue;
     private long _storedStepCount;
     private long _respondAtMs = long.MaxValue;
-    private long _autoDeleteAtMs = long.MaxValue;
-    private long _deletionRetryAtMs = long.MinValue;
-    private long _usedMs;
     private long _reportedDropCount;
 
     public QueueLeader(AmqpQueue queue, int partition, IQueueStore store, NodeLinks links, ForwardServices services)
@@ -79,6 +76,7 @@ internal sealed class QueueLeader
         _router = new(queue, partition, store, services, Wake);
         _consumers = new(queue, store, _node);
         _transactions = new(queue, partition, store, _consumers, links, _node);
+        _lifetime = new(queue, services, Wake);
         _alarm = new(_node.Time, Wake);
     }
 
@@ -89,10 +87,7 @@ internal sealed class QueueLeader
 
     private bool IsOpen => !_isStopped && !_store.IsClosed;
 
-    private long DeleteAtMs =>
-        _partition > 0 || _consumers.ConsumerCount > 0 || !_router.IsEmpty
-            ? long.MaxValue
-            : Math.Max(_deletionRetryAtMs, Math.Min(_autoDeleteAtMs, _usedMs + _expiresMs ?? long.MaxValue));
+    private long DeleteAtMs => _partition > 0 || _consumers.ConsumerCount > 0 || !_router.IsEmpty ? long.MaxValue : _lifetime.DueMs;
 
     public bool TryPost(Incoming message) => _inbox.TryPost(new Command.Receive(message));
 
@@ -121,8 +116,7 @@ internal sealed class QueueLeader
         {
             if (!await _store.OpenAsync(Wake))
                 return false;
-            _usedMs = _node.MonotonicMs;
-            FollowOptions();
+            _lifetime.FollowOptions();
             var mayHaveConsumers = _store.Drive(window =>
             {
                 _router.Attach(window);
@@ -165,15 +159,6 @@ internal sealed class QueueLeader
             (command as Command.Describe)?.Result.TrySetResult(null);
             (command as Command.Drain)?.IsStored.TrySetResult(false);
         }
-    }
-
-    private void FollowOptions()
-    {
-        var expiresMs = _node.Image.RestoreSourceOf(_queue.Record.Topic) is not null
-            ? null
-            : (_topology.OptionsOf(_queue.Id) ?? _queue.Options).ExpiresMs;
-        if (expiresMs != _expiresMs)
-            (_expiresMs, _usedMs) = (expiresMs, _node.MonotonicMs);
     }
 
     private IEnumerable<Command> TakeAll()
@@ -284,7 +269,7 @@ internal sealed class QueueLeader
                 await FollowConsumersAsync(graceMs: ReconnectMs);
                 break;
             case Command.FollowOptions:
-                FollowOptions();
+                _lifetime.FollowOptions();
                 break;
             case Command.Describe(var result):
                 result.TrySetResult(IsOpen ? _consumers.Describe(_partition) : null);
@@ -431,7 +416,7 @@ internal sealed class QueueLeader
     private async ValueTask<bool> TryRespondAsync(Incoming request)
     {
         if (request.Body is not (QueueInquiry { Purges: true } or QueueRoom))
-            _usedMs = _node.MonotonicMs;
+            _lifetime.OnUsed();
         switch (request.Body)
         {
             case QueueInquiry inquiry:
@@ -532,23 +517,19 @@ internal sealed class QueueLeader
     private async ValueTask FollowConsumersAsync(int graceMs)
     {
         if (_hadConsumers && _consumers.ConsumerCount == 0)
-        {
-            _usedMs = _node.MonotonicMs;
-            _autoDeleteAtMs = _queue.Record.IsAutoDelete ? _usedMs + graceMs : long.MaxValue;
-        }
-
+            _lifetime.OnLastConsumerLeft(graceMs);
         _hadConsumers = _consumers.ConsumerCount > 0;
-        // A deletion without a result may still happen, so no consumer may join until it has one.
-        while (IsOpen && DeleteAtMs <= _node.MonotonicMs && _store.Drive(window => window.Dead.WaitingCount == 0))
+        var isDue = IsOpen && DeleteAtMs <= _node.MonotonicMs && _store.Drive(window => window.Dead.WaitingCount == 0);
+        if ((isDue ? _lifetime.PlanRemoval() : null) is { } removal)
         {
-            if (await _topology.TryChangeAsync(new TopologyRemoval { Id = _queue.Id, IsFromLeader = true }) is null)
+            // A deletion without a result may still happen, so no consumer may join until it has one.
+            while (IsOpen && await _topology.TryChangeAsync(removal) is null)
                 await _node.PauseAsync(DeletionRetryMs / 10);
-            else
-                _deletionRetryAtMs = _node.MonotonicMs + DeletionRetryMs;
+            _lifetime.RetryAfter(DeletionRetryMs);
         }
 
         if (DeleteAtMs <= _node.MonotonicMs)
-            _deletionRetryAtMs = _node.MonotonicMs + (DeletionRetryMs / 10);
+            _lifetime.RetryAfter(DeletionRetryMs / 10);
     }
 
     private void StoreWhenDue()

@@ -38,6 +38,7 @@ internal static class MessageKinds
         Kind<CoordinatorCall>(),
         Kind<ParticipantCall>(),
         Kind<TransactionResponse>(),
+        Kind<DelayInquiry>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)

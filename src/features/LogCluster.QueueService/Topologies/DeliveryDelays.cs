@@ -22,6 +22,10 @@ internal static class DeliveryDelays
             ? Math.Min(dueMs - wallClockMs, QueueArguments.DurationMsMax)
             : 0;
 
+    /// <summary>Returns the delay queues that may have messages for a queue.</summary>
+    public static List<AmqpQueue> SourcesOf(AmqpQueue queue, TopologyCache topology) =>
+        topology.FindExchange(queue.VirtualHost, Exchange) is { } exchange && topology.DelayQueueOf(exchange) is { } shared ? [shared] : [];
+
     /// <summary>Returns the head under which a message waits. Throws <see cref="AmqpException"/> for too many targets.</summary>
     public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue)
     {

@@ -1,0 +1,103 @@
+using LogCluster.Protocol;
+using LogCluster.QueueService.Forwarding;
+using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.QueueService.Leaders;
+
+/// <summary>
+/// Decides when a queue without consumers is deleted, because it is auto-delete or has expired. A queue with pending delayed messages
+/// counts as used until the last one is due. Only the loop of the queue leader calls it.
+/// </summary>
+internal sealed class QueueLifetime(AmqpQueue queue, ForwardServices services, Action wake)
+{
+    /// <summary>How long the result of a search for delayed messages may justify a deletion.</summary>
+    private const int SearchValidMs = 1_000;
+
+    private long? _expiresMs;
+    private long _usedMs;
+    private long _autoDeleteAtMs = long.MaxValue;
+    private long _retryAtMs = long.MinValue;
+
+    /// <summary>The search for delayed messages, which starts when the queue expires. A use of the queue discards it.</summary>
+    private Search? _search;
+
+    /// <summary>The monotonic time from which <see cref="PlanRemoval"/> has work.</summary>
+    public long DueMs => Math.Max(_retryAtMs, Math.Min(_autoDeleteAtMs, ExpiresAtMs));
+
+    private long ExpiresAtMs => _search is { Result: null } ? long.MaxValue : _usedMs + _expiresMs ?? long.MaxValue;
+
+    private AmqpContext Node => services.Node;
+
+    public void FollowOptions()
+    {
+        var expiresMs = Node.Image.RestoreSourceOf(queue.Record.Topic) is not null
+            ? null
+            : (services.Topology.OptionsOf(queue.Id) ?? queue.Options).ExpiresMs;
+        if (expiresMs == _expiresMs)
+            return;
+        _expiresMs = expiresMs;
+        OnUsed();
+    }
+
+    public void OnUsed() => (_usedMs, _search) = (Node.MonotonicMs, null);
+
+    /// <param name="graceMs">How long an auto-delete queue waits for another consumer.</param>
+    public void OnLastConsumerLeft(int graceMs)
+    {
+        OnUsed();
+        _autoDeleteAtMs = queue.Record.IsAutoDelete ? _usedMs + graceMs : long.MaxValue;
+    }
+
+    public void RetryAfter(int pauseMs) => _retryAtMs = Node.MonotonicMs + pauseMs;
+
+    /// <summary>Returns the request that deletes the queue, or null if the queue must stay for now. Call it when it is due.</summary>
+    public TopologyRemoval? PlanRemoval() =>
+        // JMS discards the delayed messages of a non-durable subscription together with it.
+        _autoDeleteAtMs <= Node.MonotonicMs
+        || queue.Subscription is { IsDurable: false }
+        || LacksDelayedMessages()
+            ? new() { Id = queue.Id, IsFromLeader = true }
+            : null;
+
+    /// <summary>Returns true once it is certain that no delayed message is pending. Otherwise it searches, or postpones expiry.</summary>
+    private bool LacksDelayedMessages()
+    {
+        if (_search?.Result is not { } result || Node.MonotonicMs > result.EndMs + SearchValidMs)
+            return services.Topology.HasLease && !TryStartSearch();
+        if (result.LastDueMs == 0)
+            return true;
+        // After an outage of the delay queue, its late messages arrive at once. Their consumers get a full period too.
+        OnUsed();
+        _usedMs += Math.Max(0, result.LastDueMs - Node.Runtime.WallClockMs ?? 0);
+        return false;
+    }
+
+    /// <summary>Returns false if no delay queue can have messages for the queue.</summary>
+    private bool TryStartSearch()
+    {
+        if (DeliveryDelays.SourcesOf(queue, services.Topology) is not [_, ..] delayQueues)
+            return false;
+        var search = _search = new();
+        Node.Spawn(async () =>
+        {
+            var lastDueMs = await services.Delays.FindLastDueMsAsync(queue, delayQueues);
+            search.Result = new(lastDueMs, Node.MonotonicMs);
+            wake();
+        });
+        return true;
+    }
+
+    private sealed class Search
+    {
+        /// <summary>Null while the search runs. Another thread may set it.</summary>
+        public SearchResult? Result
+        {
+            get => Volatile.Read(ref field);
+            set => Volatile.Write(ref field, value);
+        }
+    }
+
+    /// <param name="LastDueMs">See <see cref="DelaySurvey.FindLastDueMsAsync"/>.</param>
+    private sealed record SearchResult(long? LastDueMs, long EndMs);
+}
