@@ -98,7 +98,8 @@ public sealed class AmqpToolTests(AmqpFixture node) : IClassFixture<AmqpFixture>
         Assert.Equal("high", await client.GetAsync("ranked"));
         await UntilAsync("2 1", "groups diagnose ranked --partitions", "end", "lag");
         await client.DeclareAsync("unranked");
-        Assert.Contains("would repeat them", (await Logctl("queues move ranked unranked --execute").TryAsync()).Errors);
+        await Logctl("queues move ranked unranked --execute").RunAsync();
+        await UntilAsync("low", "queues peek unranked", "value");
     }
 
     [Fact]

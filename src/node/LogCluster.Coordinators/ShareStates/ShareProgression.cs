@@ -58,6 +58,10 @@ internal sealed class ShareProgression
     public QueueNotes Outline()
     {
         var reached = _declared.Open.Where(open => !IsDying(open.Offset)).ToList();
+        var selected =
+            from retried in _declared.RetriedAhead
+            where retried.Offset >= _state.StartOffset && !IsDying(retried.Offset)
+            select new DeclaredNotes.OpenMessage { Offset = retried.Offset, DeliveryCount = retried.DeliveryCount };
         var live = HasPriorities
             ? reached
                 .Select(open => open.Offset)
@@ -66,7 +70,7 @@ internal sealed class ShareProgression
                 .Select(offset => (First: offset, End: offset + 1))
             : LiveWithin(_state.StartOffset, long.MaxValue);
         var suspects = HasPriorities
-            ? reached.OrderBy(open => (-open.DeliveryCount, -open.Priority, open.Offset)).Select(open => open.Offset)
+            ? reached.Concat(selected).OrderBy(open => (-open.DeliveryCount, -open.Priority, open.Offset)).Select(open => open.Offset)
             : _known
                 .All.Where(range => range is { State: DeliveryState.Available, DeliveryCount: > 0 })
                 .OrderByDescending(range => range.DeliveryCount)
@@ -84,6 +88,12 @@ internal sealed class ShareProgression
                     .. _known
                         .All.Where(range => range.IsDone)
                         .Select(range => new QueueOutline.DoneSpan { First = range.First, End = range.Last + 1 }),
+                ],
+                Dying =
+                [
+                    .. _known
+                        .All.Where(range => HasPriorities && range.State == DeliveryState.Archiving)
+                        .Select(range => new QueueOutline.DyingSpan { First = range.First, End = range.Last + 1 }),
                 ],
             }
         );

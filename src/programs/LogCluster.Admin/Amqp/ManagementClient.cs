@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Admin.Connections;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Admin.Amqp;
@@ -341,6 +342,10 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
     public required string? MissingExchange { get; init; }
 
     public required LengthLimit Limit { get; init; }
+
+    /// <summary>The priority of a message without one, if the queue has priorities.</summary>
+    public byte DefaultPriority =>
+        Subscription is not null || Arguments.Contains("x-queue-type=quorum", StringComparer.Ordinal) ? JmsFields.DefaultPriority : default;
 
     public SubscriptionRow? Subscription { get; init; }
 

@@ -14,11 +14,16 @@ namespace LogCluster.Admin.Consumers;
 /// </summary>
 public sealed class OpenMessages
 {
+    private static readonly Comparer<QueueOutline.OffsetSpan> ByEnd = Comparer<QueueOutline.OffsetSpan>.Create(
+        (left, right) => left.End.CompareTo(right.End)
+    );
+
     private readonly RecordFetcher _fetcher;
 
     /// <summary>Lacks the partitions whose coordinator does not say which records are acknowledged.</summary>
     private readonly Dictionary<TopicPartition, List<QueueOutline.OffsetSpan>> _live = [];
 
+    /// <summary>The partitions with priorities, whose live spans include the acknowledged records.</summary>
     private readonly Dictionary<TopicPartition, PriorityProgress> _priorities = [];
     private byte _defaultPriority;
     private MessageSelector? _selector;
@@ -31,7 +36,7 @@ public sealed class OpenMessages
     /// <summary>The offset after the last message, for each partition that has any.</summary>
     internal Dictionary<TopicPartition, long> Ends { get; } = [];
 
-    /// <param name="defaultPriority">The priority of messages without one; null if that is unknown.</param>
+    /// <param name="defaultPriority">The priority of messages without one; null to look it up if the queue has priorities.</param>
     /// <param name="selector">Null for all messages.</param>
     public static async Task<OpenMessages> FindAsync(
         AdminClient admin,
@@ -41,6 +46,8 @@ public sealed class OpenMessages
     )
     {
         var states = await admin.Commits.OutlineAsync(group);
+        if (defaultPriority is null && states.Values.Any(state => state.Queue?.Priorities is not null))
+            defaultPriority = await FindDefaultPriorityAsync(new(admin.Cluster), group);
         var found = new OpenMessages(await admin.Records.OpenAsync(states.Keys))
         {
             _defaultPriority = defaultPriority ?? 0,
@@ -54,8 +61,8 @@ public sealed class OpenMessages
                 found.Ends[id] = end;
             if (state.Queue?.Outline is { HasPriorities: false } outline)
                 found._live[id] = outline.Live;
-            else if (defaultPriority is not null && state.Queue?.Priorities is { } progress)
-                found._priorities[id] = progress;
+            else if (defaultPriority is not null && state.Queue is { Priorities: { } progress, Outline: { } ranked })
+                (found._priorities[id], found._live[id]) = (progress, SpansBetween(ranked.Dying));
             else
                 found.IsExact &= start == end || state.Queue?.Open >= end - start;
         }
@@ -69,37 +76,52 @@ public sealed class OpenMessages
         IsExact
             ? this
             : throw new AdminException(
-                $"The queue {queue} has messages that were acknowledged out of order, and cannot list them: it has priorities, or "
-                    + $"Apache Kafka or an older node stores its state. {work} would repeat them."
+                $"The queue {queue} has messages that were acknowledged out of order, and cannot list them: Apache Kafka or an older node "
+                    + $"stores its state, or you lack permission to see its arguments. {work} would repeat them."
             );
 
     /// <summary>False for a record that the queue is known to have finished.</summary>
     internal bool Includes(ConsumedRecord record) =>
-        _live.GetValueOrDefault(record.Partition)?.Exists(span => span.First <= record.Offset && record.Offset < span.End) != false;
+        NextLiveOffset(record) == record.Offset
+        && _priorities
+            .GetValueOrDefault(record.Partition)
+            ?.IsDone(record.Offset, MessageHead.PropertiesOf(record.Headers).Priority ?? _defaultPriority) != true;
 
     /// <summary>In the order of each partition.</summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
         await foreach (var record in _fetcher.ReadAsync(cancellation))
         {
-            if ((_selector is not null || _priorities.Count > 0) && !IsWanted(record))
-                continue;
-            var spans = _live.GetValueOrDefault(record.Partition);
-            var next = spans?.Find(span => record.Offset < span.End);
-            if (spans is null || next?.First <= record.Offset)
-                yield return record;
-            else if (next is not null)
+            if (NextLiveOffset(record) is { } next && next > record.Offset)
                 _fetcher.Positions[record.Partition] = Math.Max(
                     _fetcher.Positions[record.Partition],
-                    Math.Min(next.First, Ends[record.Partition])
+                    Math.Min(next, Ends[record.Partition])
                 );
+            else if (Includes(record) && _selector?.Matches(new JmsFields(MessageHead.PropertiesOf(record.Headers))) != false)
+                yield return record;
         }
     }
 
-    private bool IsWanted(ConsumedRecord record)
+    private static async Task<byte?> FindDefaultPriorityAsync(ManagementClient amqp, string group) =>
+        (await amqp.StorageAsync()).Find(queue => queue.Group == group) is { } stored
+            ? (await amqp.FindQueueAsync(stored.Vhost, stored.Name))?.DefaultPriority
+            : null;
+
+    private static List<QueueOutline.OffsetSpan> SpansBetween(List<QueueOutline.DyingSpan> dying) =>
+        [
+            .. dying
+                .Select(span => span.End)
+                .Prepend(0)
+                .Zip(dying.Select(span => span.First).Append(long.MaxValue))
+                .Select(gap => new QueueOutline.OffsetSpan { First = gap.First, End = gap.Second }),
+        ];
+
+    /// <summary>Returns the first live offset from this record on; null if there is none. Selectors can leave very many spans.</summary>
+    private long? NextLiveOffset(ConsumedRecord record)
     {
-        var properties = MessageHead.PropertiesOf(record.Headers);
-        return _priorities.GetValueOrDefault(record.Partition)?.IsDone(record.Offset, properties.Priority ?? _defaultPriority) != true
-            && _selector?.Matches(new JmsFields(properties)) != false;
+        if (!_live.TryGetValue(record.Partition, out var spans))
+            return record.Offset;
+        var index = spans.BinarySearch(new() { End = record.Offset + 1 }, ByEnd);
+        return spans.ElementAtOrDefault(index < 0 ? ~index : index) is { } span ? Math.Max(span.First, record.Offset) : null;
     }
 }

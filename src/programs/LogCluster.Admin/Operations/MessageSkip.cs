@@ -27,7 +27,7 @@ public sealed class MessageSkip(AdminClient admin, string group, TopicPartition 
         );
         if (queue is null || (targetTopic is not null && target is null) || !await _amqp.IsFinalizedAsync())
             return await PlanHeldAsync(targetTopic ?? (discards ? null : await FindDefaultTopicAsync(queue)), offset, cancellation);
-        var record = await new RecordSkip(admin, group).ChooseInQueueAsync(partition, offset, cancellation);
+        var record = await new RecordSkip(admin, group).ChooseInQueueAsync(partition, offset, isByLeader: true, cancellation);
         var targets = await SkipAsync(isDryRun: true);
         return new(record, targets, [], [targets is [] ? new PlanWarning.MessageSkipped() : new PlanWarning.MessageParked(targets)], () =>
             SkipAsync(isDryRun: false)

@@ -1,4 +1,5 @@
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Consumers;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Topics;
@@ -19,7 +20,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
         var deadLetters = deadLetterTopic is null ? null : await admin.Cluster.RequireTopicAsync(deadLetterTopic);
         if (isQueue)
         {
-            var chosen = await ChooseInQueueAsync(partition, offset, cancellation);
+            var chosen = await ChooseInQueueAsync(partition, offset, isByLeader: false, cancellation);
             var guard = await OffsetPlan.OfAsync(admin, group, []);
             return new(chosen, deadLetters, guard with { Warnings = [new PlanWarning.MessageSkipped(), .. guard.Warnings] })
             {
@@ -50,7 +51,13 @@ public sealed class RecordSkip(AdminClient admin, string group)
             await admin.Commits.CommitAsync(group, plan.Offsets.Moves.ToDictionary(move => move.Partition, move => move.To!.Value));
     }
 
-    internal async Task<ConsumedRecord> ChooseInQueueAsync(TopicPartition partition, long? offset, CancellationToken cancellation)
+    /// <param name="isByLeader">The queue leader skips the record. Only it can reach into a backlog with priorities.</param>
+    internal async Task<ConsumedRecord> ChooseInQueueAsync(
+        TopicPartition partition,
+        long? offset,
+        bool isByLeader,
+        CancellationToken cancellation
+    )
     {
         if ((await admin.Commits.OutlineAsync(group)).GetValueOrDefault(partition).Queue is not { } queue)
             throw new AdminException($"Group {group} has not read {partition}.");
@@ -64,7 +71,10 @@ public sealed class RecordSkip(AdminClient admin, string group)
         if (
             record is not null
             && record.Offset == (offset ?? record.Offset)
-            && outline.Live.Exists(span => span.First <= record.Offset && record.Offset < span.End)
+            && (
+                outline.Live.Exists(span => span.First <= record.Offset && record.Offset < span.End)
+                || (isByLeader && outline.HasPriorities && (await OpenMessages.FindAsync(admin, group)).Includes(record))
+            )
         )
             return record;
         throw new AdminException(

@@ -2,7 +2,6 @@ using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Diagnosis;
 using LogCluster.Admin.Groups;
-using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Admin.Queues;
 
@@ -68,6 +67,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
             Policy = queue.Policy,
             MissingExchange = queue.MissingExchange,
             Limit = queue.Limit,
+            DefaultPriority = queue.DefaultPriority,
             Subscription = queue.Subscription,
             HasOnlyUnmatched = queue.HasOnlyUnmatched,
             IsUnbound = queue.IsUnbound,
@@ -155,9 +155,8 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     /// <inheritdoc cref="AmqpQueueRow.IsFull"/>
     public bool IsFull { get; init; }
 
-    /// <summary>The priority of a message without one, if the queue has priorities.</summary>
-    public byte DefaultPriority =>
-        Subscription is not null || Arguments.Contains("x-queue-type=quorum", StringComparer.Ordinal) ? JmsFields.DefaultPriority : default;
+    /// <inheritdoc cref="AmqpQueueRow.DefaultPriority"/>
+    public byte DefaultPriority { get; init; }
 
     public bool IsDeclared => Vhost.Length > 0;
 
