@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.ShareStates;
 using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
@@ -64,6 +65,16 @@ public sealed class QueueCursors
         _window.IsPending(offset) || _window.IsPending(++offset)
             ? offset
             : _window.Admitted.Select(record => record.Offset).Where(open => open >= offset).Append(_backlog.NextFrom(offset)).Min();
+
+    /// <summary>
+    /// Archives a transaction marker or an aborted batch that a scan has passed. Until the window reached it, it would count as ready, and
+    /// keep the acknowledged ranges on both sides from merging. A backlog with priorities has left it out already.
+    /// </summary>
+    public void SkipHidden(long firstOffset, long endOffset)
+    {
+        if (_backlog is OffsetBacklog && endOffset <= EndOffset && _backlog.Contains(firstOffset) && _window.Find(firstOffset) is null)
+            _backlog.Finish(new(firstOffset, endOffset - 1, DeliveryState.Archived, 0));
+    }
 
     /// <summary>Removes the requeued records up to this offset from the list, and returns whether the offset was one of them.</summary>
     public bool TakeRequeued(long offset)

@@ -139,7 +139,8 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
 
     /// <summary>Reads some records from a position on, and advances it past those that were visited.</summary>
     /// <returns>The errors of a consumer's read. Throws <see cref="IOException"/>.</returns>
-    public ErrorCode Visit(ref long position, ScanSettings settings, RecordVisitor visit)
+    /// <param name="onHidden">Receives the first and the end offset of each transaction marker and aborted batch.</param>
+    public ErrorCode Visit(ref long position, ScanSettings settings, RecordVisitor visit, Action<long, long>? onHidden = null)
     {
         var endOffset = EndFor(settings);
         var read = Locate(position, settings);
@@ -159,6 +160,8 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             var header = batch.Header;
             var isVisible = !header.IsControl && !read.IsAborted(header);
             var source = new SourceBatch(header.BaseOffset, header.NextOffset, header.SizeBytes, header.MaxTimestampMs);
+            if (!isVisible)
+                onHidden?.Invoke(header.BaseOffset, header.NextOffset);
             using var records = new RecordReader(batch);
             while (isVisible && records.MoveNext())
             {

@@ -47,6 +47,9 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         return Math.Max(dueMs, _retryAtMs);
     }
 
+    /// <inheritdoc cref="CorrelationIndex.TrimExcess"/>
+    public void TrimExcess() => _index?.TrimExcess();
+
     public void Step()
     {
         // The fill surveys new records, and wakes the leader at the next one.

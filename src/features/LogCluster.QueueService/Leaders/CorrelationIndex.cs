@@ -36,6 +36,13 @@ internal sealed class CorrelationIndex(DeliveryWindow window)
             Prune();
     }
 
+    /// <summary>Frees the entries of finished messages once they are the large majority, because no further message may arrive.</summary>
+    public void TrimExcess()
+    {
+        if (_offsets.Count > PrunedCountMin && _offsets.Count > 4 * (window.ReadyCount + window.OpenCount))
+            Prune();
+    }
+
     /// <summary>Returns the first offset from this one on that may have the id.</summary>
     public long NextFrom(long offset, string correlationId)
     {

@@ -53,6 +53,7 @@ internal sealed class CursorConsumers
     {
         if (_window.Cursors.Count > 0)
             _scanner.Step();
+        _scanner.TrimExcess();
         _memory.Set(_scanner.SizeBytes + (_groups?.SizeBytes ?? 0));
         return _consumers.FindAll(consumer => consumer.Search!.IsTooCostly);
     }

@@ -91,8 +91,11 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
     {
         var (settings, endOffset) = (window.Settings.Scan, window.Cursors.ScanEndOffset);
         offset = Math.Max(offset, Log.LogStartOffset);
-        _ = share.Log.Visit(ref offset, settings, (in record, batch) =>
-            record.Offset < endOffset && (!window.IsPending(record.Offset) || Show(record, batch))
+        _ = share.Log.Visit(
+            ref offset,
+            settings,
+            (in record, batch) => record.Offset < endOffset && (!window.IsPending(record.Offset) || Show(record, batch)),
+            window.Cursors.SkipHidden
         );
         return Math.Min(offset, endOffset);
 

@@ -52,6 +52,7 @@ public sealed class StateRanges
             next = old.Last + 1;
         }
         Append(added.Within(next, added.Last));
+        TrimExcess();
     }
 
     public void RemoveBelow(long offset)
@@ -68,6 +69,18 @@ public sealed class StateRanges
             return;
         _before.RemoveRange(0, _removedCount);
         _removedCount = 0;
+        TrimExcess();
+    }
+
+    /// <summary>Frees the spare room of both lists. A selector can leave a range for every other record, until those are done.</summary>
+    private void TrimExcess()
+    {
+        const int KeptCapacity = 1_024;
+        var capacity = Math.Max(KeptCapacity, _before.Count + _behind.Count);
+        if (_before.Capacity > 4 * capacity)
+            _before.Capacity = capacity;
+        if (_behind.Capacity > 4 * capacity)
+            _behind.Capacity = capacity;
     }
 
     /// <summary>Joins all neighbours that are done. Otherwise the state would grow without end behind one record that waits.</summary>
