@@ -75,6 +75,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private DeliveryWindow _window = null!;
     private long _keptBytes;
     private long _finishedCount;
+    private long _topologyVersion;
     private long _routeAtMs = long.MinValue;
     private WaitReason? _waitReason;
 
@@ -276,11 +277,13 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         if (Steps.RunAll())
             _window.Dead.HasChanges = true;
         var dueMs = _denied.Count > 0 ? Math.Max(_denial.RetryAtMs, Node.MonotonicMs + MetadataCheckMs) : long.MaxValue;
+        var hasNewTopology = _topologyVersion != services.Topology.Version;
+        _topologyVersion = services.Topology.Version;
         foreach (var (key, outbox) in _outboxes)
         {
             outbox.Start();
             dueMs = Math.Min(dueMs, outbox.NextCheckMs);
-            if (outbox.IsIdle && _outboxes.Count > IdleOutboxesMax)
+            if (outbox.IsIdle && (_outboxes.Count > IdleOutboxesMax || (hasNewTopology && services.Topology.FindQueue(key.Queue) is null)))
                 _outboxes.Remove(key);
         }
 
