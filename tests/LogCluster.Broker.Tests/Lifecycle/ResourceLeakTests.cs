@@ -8,6 +8,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 
@@ -51,6 +52,8 @@ public sealed class ResourceLeakTests
         ["exclusive queue"] = ([], Queue(isExclusive: true)),
         ["durable subscription"] = ([], Subscription(isDurable: true, "topic")),
         ["shared subscription"] = ([], Subscription(isDurable: false, "topic", "shared")),
+        ["dead-letter queue of a subscription"] = ([], PoisonedSubscription),
+        ["expiring queue with a delayed message"] = ([], ExpiringQueue),
         ["schema subject"] = ([], Subject),
     };
 
@@ -184,6 +187,32 @@ public sealed class ResourceLeakTests
                 await link.DetachAsync();
                 await client.CloseAsync();
             });
+
+    private static void PoisonedSubscription(MessageBroker node, string name) =>
+        node.Broker.Run(async () =>
+        {
+            var client = await node.Broker.OpenAmqp10Async(new("admin", "p"), clientId: name);
+            var link = await client.AttachAsync(Amqp10Client.JmsSource(name, isDurable: true, capabilities: "topic"), name: "audit");
+            await (await client.SenderAsync($"/exchanges/amq.topic/{name}")).SendAsync("poison");
+            link.Grant(1);
+            link.Settle(await link.NextAsync(), Descriptor.Rejected);
+            await link.DetachAsync();
+            await client.CloseAsync();
+            var channel = await node.Broker.OpenAmqpAsync(new("admin", "p"));
+            Assert.Equal(["poison"], await channel.DrainAsync($"amq.sub.{name}.audit.DLQ"));
+            await channel.Client.CloseAsync();
+        });
+
+    private static void ExpiringQueue(MessageBroker node, string name) =>
+        node.Broker.Run(async () =>
+        {
+            var channel = await node.Broker.OpenAmqpAsync(new("admin", "p"));
+            var client = await node.Broker.OpenAmqp10Async(new("admin", "p"));
+            var sender = await client.SenderAsync(await channel.DeclareAsync(name, new() { ["x-expires"] = 10_000 }));
+            await sender.SendAsync("later", node.Broker.ClientTime.DeliveryDelayOf(seconds: 30));
+            await client.CloseAsync();
+            await channel.Client.CloseAsync();
+        });
 
     private static Action<MessageBroker, string> Managed(string path, string json) =>
         (node, name) =>

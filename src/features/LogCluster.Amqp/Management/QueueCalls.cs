@@ -129,6 +129,8 @@ internal sealed class QueueCalls(ApiCall call)
             && call.Topology.FindExchange(queue.VirtualHost, exchange) is null
         )
             row["missing_dead_letter_exchange"] = exchange;
+        if (AutoCreatedQueues.IsOrphaned(queue, call.Topology.FindQueue))
+            row["orphaned"] = true;
         if (queue.Subscription is { } subscription)
             row["subscription"] = RowOf(subscription);
         if (queue.RequiredTopic is not null && !call.Topology.BindingsTo(queue).Exists(one => queue.IsTopicBinding(one.Source, one.Record)))

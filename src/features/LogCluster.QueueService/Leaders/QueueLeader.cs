@@ -76,7 +76,7 @@ internal sealed class QueueLeader
         _router = new(queue, partition, store, services, Wake);
         _consumers = new(queue, store, _node);
         _transactions = new(queue, partition, store, _consumers, links, _node);
-        _lifetime = new(queue, services, Wake);
+        _lifetime = new(queue, store, services, Wake);
         _alarm = new(_node.Time, Wake);
     }
 

@@ -1,18 +1,23 @@
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Runtime;
+using LogCluster.QueueService.Stores;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Leaders;
 
 /// <summary>
 /// Decides when a queue without consumers is deleted, because it is auto-delete or has expired. A queue with pending delayed messages
-/// counts as used until the last one is due. Only the loop of the queue leader calls it.
+/// counts as used until the last one is due. The dead-letter queue of a subscription expires once it is empty and the subscription
+/// is deleted. Only the loop of the queue leader calls it.
 /// </summary>
-internal sealed class QueueLifetime(AmqpQueue queue, ForwardServices services, Action wake)
+internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardServices services, Action wake)
 {
     /// <summary>How long the result of a search for delayed messages may justify a deletion.</summary>
     private const int SearchValidMs = 1_000;
+
+    /// <summary>How often a queue that the broker has created checks whether it is still needed.</summary>
+    private const int CleanupIntervalMs = 60_000;
 
     private long? _expiresMs;
     private long _usedMs;
@@ -29,11 +34,15 @@ internal sealed class QueueLifetime(AmqpQueue queue, ForwardServices services, A
 
     private AmqpContext Node => services.Node;
 
+    private long? ConfiguredExpiresMs => (services.Topology.OptionsOf(queue.Id) ?? queue.Options).ExpiresMs;
+
+    private bool IsEmpty => store.UncertainCount + store.Drive(window => window.ReadyCount + window.OpenCount) == 0;
+
     public void FollowOptions()
     {
         var expiresMs = Node.Image.RestoreSourceOf(queue.Record.Topic) is not null
             ? null
-            : (services.Topology.OptionsOf(queue.Id) ?? queue.Options).ExpiresMs;
+            : ConfiguredExpiresMs ?? (AutoCreatedQueues.SubscriptionOf(queue.Name) is null ? null : CleanupIntervalMs);
         if (expiresMs == _expiresMs)
             return;
         _expiresMs = expiresMs;
@@ -52,13 +61,19 @@ internal sealed class QueueLifetime(AmqpQueue queue, ForwardServices services, A
     public void RetryAfter(int pauseMs) => _retryAtMs = Node.MonotonicMs + pauseMs;
 
     /// <summary>Returns the request that deletes the queue, or null if the queue must stay for now. Call it when it is due.</summary>
-    public TopologyRemoval? PlanRemoval() =>
+    public TopologyRemoval? PlanRemoval()
+    {
+        var removal = new TopologyRemoval { Id = queue.Id, IsFromLeader = true };
         // JMS discards the delayed messages of a non-durable subscription together with it.
-        _autoDeleteAtMs <= Node.MonotonicMs
-        || queue.Subscription is { IsDurable: false }
-        || LacksDelayedMessages()
-            ? new() { Id = queue.Id, IsFromLeader = true }
-            : null;
+        if (_autoDeleteAtMs <= Node.MonotonicMs || queue.Subscription is { IsDurable: false })
+            return removal;
+        // The topology leader checks again, because a client may be subscribing right now.
+        removal.IfUnused = ConfiguredExpiresMs is null;
+        if (!removal.IfUnused || (AutoCreatedQueues.IsOrphaned(queue, services.Topology.FindQueue) && IsEmpty))
+            return LacksDelayedMessages() ? removal : null;
+        OnUsed();
+        return null;
+    }
 
     /// <summary>Returns true once it is certain that no delayed message is pending. Otherwise it searches, or postpones expiry.</summary>
     private bool LacksDelayedMessages()

@@ -22,6 +22,16 @@ internal static class AutoCreatedQueues
     public static string? DeadLetterQueueOf(string name) =>
         name.EndsWith(DeadLetterSuffix, StringComparison.Ordinal) ? null : name + DeadLetterSuffix;
 
+    /// <summary>Returns the name of the subscription queue whose dead letters a queue stores; null for any other queue.</summary>
+    public static string? SubscriptionOf(string deadLetterQueue) =>
+        Subscription.OwnsName(deadLetterQueue) && DeadLetterQueueOf(deadLetterQueue) is null
+            ? deadLetterQueue[..^DeadLetterSuffix.Length]
+            : null;
+
+    /// <summary>Returns whether a queue is the dead-letter queue of a subscription that was deleted.</summary>
+    public static bool IsOrphaned(AmqpQueue queue, Func<string, string, AmqpQueue?> findQueue) =>
+        SubscriptionOf(queue.Name) is { } source && findQueue(queue.VirtualHost, source) is null;
+
     public static FieldTable ArgumentsOf(string name)
     {
         var marked = FieldTable.Of(Field.Of(Argument, true));

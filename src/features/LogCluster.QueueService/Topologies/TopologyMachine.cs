@@ -148,6 +148,8 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
                 return Refusal(ReplyCode.PreconditionFailed, $"{exchange} in use");
             case AmqpQueue queue when removal.IsFromLeader && queue.LeaderOf(0, node) != sender:
                 return Refusal(ReplyCode.PreconditionFailed, $"{queue} has another leader");
+            case AmqpQueue queue when removal.IfUnused && !AutoCreatedQueues.IsOrphaned(queue, State.FindQueue):
+                return Refusal(ReplyCode.PreconditionFailed, $"{queue} in use");
             case AmqpQueue { IsDelayQueue: true } queue
                 when State.FindExchange(queue.VirtualHost, queue.Record.DelayedExchange) is { DelayQueue: not null } delayed:
                 Delete(delayed.Id);

@@ -174,6 +174,7 @@ public sealed class ManagementClient(Cluster cluster)
             },
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
+            IsOrphaned = (bool?)row["orphaned"] == true,
             HasDeadLetterExchange =
                 (row["arguments"]?["x-dead-letter-exchange"] ?? row["effective_policy_definition"]?["dead-letter-exchange"]) is not null,
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
@@ -336,6 +337,9 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
     public required string[] Arguments { get; init; }
 
     public required string? Policy { get; init; }
+
+    /// <summary>Whether it is the dead-letter queue of a subscription that was deleted.</summary>
+    public bool IsOrphaned { get; init; }
 
     public required bool HasDeadLetterExchange { get; init; }
 

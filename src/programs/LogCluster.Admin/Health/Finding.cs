@@ -17,6 +17,7 @@ public abstract record Finding
         this
             is GroupUnwell
                 or GroupsUnserved
+                or DeadLettersOrphaned
                 or ClientStranded
                 or TopologyNotReady
                 or SingleReplicas
@@ -175,6 +176,9 @@ public abstract record Finding
 
     /// <param name="Work">A group, or the topic of an exchange.</param>
     public sealed record MessagesWait(ResourceName Work, WaitReason Reason) : Finding;
+
+    /// <summary>The dead-letter queue of a deleted subscription still has messages.</summary>
+    public sealed record DeadLettersOrphaned(string Queue, string Vhost, long Count) : Finding;
 
     /// <param name="Denial">A clause that names the owner and the permission.</param>
     public sealed record RightLost(ResourceName Work, string Denial) : Finding;

@@ -50,6 +50,11 @@ internal static class GroupChecks
         problems.AddRange(await SubscriptionChecks.RunAsync(admin, declared));
         // AMQP consumers are not group members.
         var consumed = declared.Where(queue => queue.Figures.Consumers > 0).Select(queue => queue.Group).ToHashSet(StringComparer.Ordinal);
+        problems.AddRange(
+            from queue in declared
+            where queue is { IsOrphaned: true, Figures.Ready: > 0 }
+            select new Finding.DeadLettersOrphaned(queue.Name, queue.Vhost, queue.Figures.Ready!.Value)
+        );
         var activeCount = active.Union(groups.Where(group => consumed.Contains(group.Group))).Count();
         return (
             new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Verdict.Condition == Condition.Behind)),
