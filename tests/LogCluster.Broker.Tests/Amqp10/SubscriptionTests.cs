@@ -242,7 +242,9 @@ public sealed class SubscriptionTests
                     Address = BackedUpCluster.Everything().Address,
                 }
             );
-            BackedUpCluster.ExpectSentence(alone.Differences, "delivery delay are not restored");
+            Assert.Empty(alone.Differences);
+            await target.Delay(Amqp10Nodes.Moment);
+            Assert.Equal(["2", "1"], await (await target.OpenAmqpAsync(1)).DrainAsync("copy"));
         });
     }
 

@@ -70,8 +70,10 @@ internal sealed class QueueCalls(ApiCall call)
     public ManagementResponse ListStorage()
     {
         var ends = DeadLetterTargets.Find(call).Where(queue => queue.Options.DeadLetterExchange is null).ToHashSet();
+        var durable = call.Visible<AmqpQueue>(host: null).FindAll(queue => !queue.IsInMemory);
+        var copies = durable.SelectMany(queue => DeliveryDelays.SourcesOf(queue, call.Topology)).Where(one => one.Record.Copy is not null);
         var hidden = call.Visible<AmqpExchange>(host: null).Select(call.Topology.DelayQueueOf).OfType<AmqpQueue>();
-        return call.Many(call.Visible<AmqpQueue>(host: null).Where(queue => !queue.IsInMemory).Concat(hidden), queue =>
+        return call.Many(durable.Concat(hidden).Concat(copies), queue =>
         {
             var row = StorageOf(queue);
             row["dead_letters"] = ends.Contains(queue);

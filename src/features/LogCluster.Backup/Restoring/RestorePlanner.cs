@@ -1,8 +1,10 @@
+using System.Text;
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Settings;
+using LogCluster.Protocol.MetadataRecords;
 using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
 using static LogCluster.Protocol.RestorePoint;
@@ -17,10 +19,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
 {
     private static readonly string[] TieringPrefixes = ["remote.", "local.retention."];
 
-    private readonly Dictionary<string, SavedTopic> _saved = plan.Selection.Topics.ToDictionary(
-        topic => topic.Name,
-        StringComparer.Ordinal
-    );
+    private readonly Dictionary<string, SavedTopic> _saved = plan
+        .Selection.Topics.Union(plan.Selection.DelayTopics)
+        .ToDictionary(topic => topic.Name, StringComparer.Ordinal);
 
     private BackupRequest Request => plan.Request;
 
@@ -159,7 +160,8 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         return plan.Report.Items[^1];
     }
 
-    private PlannedTopic? PlanTopic(SavedTopic topic, string name, BackupResponse.RestoreItem item, Uuid? queueId)
+    /// <param name="dueTopic">For the exchange topic of a delay queue, the name with which its target is restored.</param>
+    private PlannedTopic? PlanTopic(SavedTopic topic, string name, BackupResponse.RestoreItem item, Uuid? queueId, string? dueTopic = null)
     {
         item.Partitions += topic.Partitions.Count;
         item.Offsets += topic.Partitions.Sum(one => one.EndOffset - one.StartOffset);
@@ -185,7 +187,9 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             settings.RemoveAll(one => TieringPrefixes.Any(prefix => one.Name.StartsWith(prefix, StringComparison.Ordinal)));
         }
 
-        if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
+        if (dueTopic is not null)
+            settings.FindAll(one => one.Name == ExchangeSettings.BindingsKey).ForEach(bindings => Rebind(bindings, dueTopic));
+        else if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
             plan.Report.Notes.Add(
                 $"{name} is restored without bindings, because it would duplicate the deliveries of {topic.Name}. Its messages "
                     + "wait until you add a binding."
@@ -206,6 +210,15 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             target.Topic = target.OwnsTopic ? target.Resource : target.Topic;
         }
 
+        var state = PlanQueue(saved, target);
+        if (saved == Selection.SingleQueue && state is RestoreState.Pending or RestoreState.Restored)
+            PlanDelayedMessages(saved, target, state);
+        if (Selection.Scope == RestoreScope.Queue && state == RestoreState.Pending)
+            plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "outstanding message")}.");
+    }
+
+    private RestoreState PlanQueue(QueueRecord saved, QueueRecord target)
+    {
         // An interrupted restore has chosen the id already.
         var marked = saved.OwnsTopic
             ? Selection.TopicsOf(target).Select(ConfigResource.Topic)
@@ -216,11 +229,14 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         )
             ? chosen
             : node.NewId();
-        var name = saved.DelayTopic.Length > 0 ? saved.DelayedExchange : target.Name;
+        var name =
+            target.Copy is { } copy ? $"{DeliveryDelays.Exchange} for {copy.Queue}"
+            : saved.DelayTopic.Length > 0 ? saved.DelayedExchange
+            : target.Name;
         var shown = target.VirtualHost == ResourceNames.DefaultVirtualHost ? name : $"{name} in {target.VirtualHost}";
         var item = AddItem(saved.DelayTopic.Length > 0 ? "exchange" : "queue", shown, StateOf(saved, target));
         if (saved.DelayTopic.Length > 0)
-            PlanTopic(_saved[saved.DelayTopic], target.DelayTopic, item, target.Id);
+            PlanTopic(_saved[saved.DelayTopic], target.DelayTopic, item, target.Id, target.Topic);
         var topic = saved.OwnsTopic
             ? PlanTopic(_saved[saved.Topic], target.Topic, item, target.Id)
             : plan.Topics.Find(one => one.Saved.Id == saved.TopicId);
@@ -233,22 +249,53 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             plan.PresentQueues[saved.Id] = existing.Id;
         else if (item.State != RestoreState.Failed)
             ReportConflict(item);
-        if (Selection.Scope == RestoreScope.Queue && item.State == RestoreState.Pending)
-            DescribeBacklog(saved);
+        return item.State;
     }
 
-    private void DescribeBacklog(QueueRecord queue)
+    /// <summary>
+    /// Plans a hidden copy of each delay queue that may have messages for a single queue. The copy delivers only those, and deletes itself
+    /// afterwards. The queue gets a new serial, so that a delay queue that has survived does not deliver them too.
+    /// </summary>
+    private void PlanDelayedMessages(QueueRecord saved, QueueRecord target, RestoreState queueState)
     {
-        plan.Report.Notes.Add($"At that time {queue.Name} had up to {Plural.Of(CountOpen(queue), "outstanding message")}.");
-        if (
-            Selection.Definitions.Queues.Any(other =>
-                (other.VirtualHost, other.DelayedExchange) == (queue.VirtualHost, DeliveryDelays.Exchange)
-            )
-        )
-            plan.AddDifferences(
-                $"Any messages with a JMS delivery delay are not restored with {queue.Name}, because they wait in the exchange "
-                    + $"{DeliveryDelays.Exchange}. To recover them, run logctl restore all in an empty cluster."
-            );
+        // A resumed restore finds the same queue id, and so the same copies.
+        var serial = (int)(Crc32C.Compute(Encoding.UTF8.GetBytes($"{target.Id}")) | 1);
+        foreach (var delayQueue in Selection.Definitions.Queues)
+        {
+            if (DeliveryDelays.CopyOf(delayQueue, saved, target.Name, serial) is not { } filter)
+                continue;
+            if (FindObstacle(delayQueue) is { } obstacle)
+            {
+                plan.AddDifferences($"Any messages with a JMS delivery delay are not restored with {target.Name}, because {obstacle}.");
+                continue;
+            }
+
+            var copy = VersionPrefix.Decode<QueueRecord>(VersionPrefix.Encode(delayQueue))!;
+            var suffix = Crc32C.Compute(Encoding.UTF8.GetBytes($"{delayQueue.Id}"));
+            (copy.Copy, copy.DelayedExchange) = (filter, $"{DeliveryDelays.Exchange}.{serial:x8}{suffix:x8}");
+            copy.Name = DelayedExchanges.QueueNameOf(copy.DelayedExchange);
+            copy.DelayTopic = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-delayed", node.Config.AmqpVirtualHosts);
+            copy.Topic = copy.Resource = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-due", node.Config.AmqpVirtualHosts);
+            target.RestoreSerial = serial;
+            // Once the queue is restored, a missing copy has delivered its messages already.
+            if (queueState == RestoreState.Pending || Selection.TopicsOf(copy).Any(image.IsRestoring))
+                PlanQueue(delayQueue, copy);
+        }
+    }
+
+    private string? FindObstacle(QueueRecord delayQueue) =>
+        !node.IsFinalized ? "the upgrade is not finalized. Run logctl cluster finalize, and restore the queue again with --as"
+        : Selection.TopicsOf(delayQueue).FirstOrDefault(topic => !_saved.ContainsKey(topic)) is { } missing
+            ? $"the backup excludes the topic {missing}"
+        : Selection.TopicsOf(delayQueue).FirstOrDefault(topic => _saved[topic].TimeMs != plan.Point.TimeMs) is { } behind
+            ? $"this restore point lacks part of the topic {behind}. Choose an earlier one with --at"
+        : null;
+
+    /// <summary>Directs a copy of a delay queue's exchange topic to the copy of its target.</summary>
+    private static void Rebind(ConfigRecord bindings, string dueTopic)
+    {
+        bindings.Value = dueTopic;
+        bindings.Owners.ForEach(owner => owner.Topics = [dueTopic]);
     }
 
     private long CountOpen(QueueRecord queue)

@@ -163,7 +163,7 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
         )
         {
             var chosen = await ReadAsync(archive, name.TimeMs);
-            if (chosen.Topics.Exists(topic => sources.Contains(SourceOf(archive, chosen.Point, topic))))
+            if (chosen.Topics.Concat(chosen.DelayTopics).Any(topic => sources.Contains(SourceOf(archive, chosen.Point, topic))))
             {
                 notes.Add("Resuming an unfinished restore. To use another restore point, first cancel it: logctl restore cancel");
                 return chosen;

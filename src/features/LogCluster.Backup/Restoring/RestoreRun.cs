@@ -245,6 +245,10 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             var queue in Queues.Where(queue => queue.Topic is { IsPending: false } || node.Image.FindTopic(queue.Target.Topic) is null)
         )
             Fail(queue.Item, $"its topic {queue.Target.Topic} is not restored");
+        // A copy of a delay queue would discard its due messages while their queue is missing.
+        var hasFailed = plan.Queues.Exists(queue => queue.Target.Copy is null && queue.Item.State == RestoreState.Failed);
+        foreach (var queue in Queues.Where(queue => hasFailed && queue.Target.Copy is not null))
+            Fail(queue.Item, "its queue is not restored");
     }
 
     private Task ForEachAsync<T>(IEnumerable<T> parts, Func<T, BackupResponse.RestoreItem> itemOf, Func<T, Task> action) =>

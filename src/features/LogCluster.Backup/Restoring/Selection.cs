@@ -2,6 +2,7 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
 using static LogCluster.Protocol.RestorePoint;
 
@@ -46,6 +47,17 @@ internal sealed class Selection
     public List<SavedTopic> Topics { get; }
 
     public List<QueueRecord> Queues { get; }
+
+    /// <summary>The queue that is restored without the delay queue of its virtual host; null unless there is exactly one.</summary>
+    public QueueRecord? SingleQueue => !IsWide && Queues is [{ DelayTopic: "" } only] ? only : null;
+
+    /// <summary>The topics of the delay queues that may have messages for <see cref="SingleQueue"/>.</summary>
+    public IEnumerable<SavedTopic> DelayTopics =>
+        from queue in Definitions.Queues
+        where DeliveryDelays.HasEnvelopes(queue) && queue.VirtualHost == SingleQueue?.VirtualHost
+        from topic in Point.Topics
+        where TopicsOf(queue).Contains(topic.Name, StringComparer.Ordinal)
+        select topic;
 
     /// <summary>The log of the schema registry; null without one, and if the request leaves it out.</summary>
     public SavedTopic? Schemas =>

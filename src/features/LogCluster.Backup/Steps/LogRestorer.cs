@@ -1,5 +1,7 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.DeliveryEngine.Exchanges;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
 using LogCluster.SchemaRegistry;
@@ -67,12 +69,21 @@ internal sealed class LogRestorer
         if (reservedSchemaId > 0)
             ReserveSchemaId(reservedSchemaId);
         if (_node.Failpoints.RewindsExchanges && _node.Image.IsExchange(_partition.TopicPartition.Topic))
-            RestoredExchange.Rewind(_partition, _epoch, _saved.StateOffset, _node.Exchanges);
+            RestoredExchange.Rewind(_partition, _epoch, _saved.StateOffset, FindDueTopic(), _node.Exchanges);
         await WaitForReplicasAsync(EndOffset);
         _partition.Log.Flush();
         if (_saved.StartOffset > 0)
             await AdvanceStartOffsetAsync();
         return new() { LogEndOffset = EndOffset };
+    }
+
+    /// <summary>Returns the only target of the exchange topic of a delay queue; null for any other exchange.</summary>
+    private string? FindDueTopic()
+    {
+        var topic = ConfigResource.Topic(_partition.TopicPartition.Topic);
+        return QueueResources.QueueIdOf(topic, _node.Image) is null
+            ? null
+            : _node.Image.ConfigsOf(topic).GetValueOrDefault(ExchangeSettings.BindingsKey);
     }
 
     /// <summary>Deletes the offsets below the saved log start offset, and waits until the followers have done the same.</summary>

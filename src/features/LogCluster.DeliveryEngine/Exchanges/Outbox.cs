@@ -61,7 +61,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     public ExchangeState.Outbox Stored => stored;
 
     /// <summary>The messages, under the key (serial, 0).</summary>
-    public SortedTree Queue { get; } = exchange.Store.Tree($">{stored.Topic}");
+    public SortedTree Queue { get; } = exchange.Store.Tree(TreeNameOf(stored.Topic));
 
     public IEnumerable<ExchangeMessage> Messages => Entries().Select(entry => ExchangeMessages.Decode(entry.Value));
 
@@ -85,6 +85,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
 
     private IEnumerable<Delivery> Deliveries => Entries().Select(DeliveryOf);
+
+    public static string TreeNameOf(string topic) => $">{topic}";
 
     /// <summary>Counts a message that was put into <see cref="Queue"/>.</summary>
     public void OnAdded()

@@ -12,11 +12,18 @@ public static class RestoredExchange
     /// Commits the state that the exchange had at an offset again, so it repeats all that it has done since. The state forgets the ids
     /// and epochs of other topics, which a restore changes. It may be repeated. Throws <see cref="IOException"/>.
     /// </summary>
-    public static void Rewind(Partition partition, LeaderEpoch epoch, long stateOffset, ExchangeServices services)
+    /// <param name="onlyTarget">The current name of its only target, which may have been restored under another name; or null.</param>
+    public static void Rewind(Partition partition, LeaderEpoch epoch, long stateOffset, string? onlyTarget, ExchangeServices services)
     {
         var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Failpoints, stateOffset);
         var state = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
         state.Outboxes.ForEach(outbox => outbox.InFlight = null);
+        if (onlyTarget is not null && state.Outboxes is [var due])
+        {
+            store.Rename(Outbox.TreeNameOf(due.Topic), Outbox.TreeNameOf(onlyTarget));
+            due.Topic = onlyTarget;
+        }
+
         (state.SourceId, state.SourceEpoch) = (Uuid.Zero, LeaderEpoch.None.Value);
         store.Commit(VersionPrefix.Encode(state), memoryBytesMax: 0);
     }

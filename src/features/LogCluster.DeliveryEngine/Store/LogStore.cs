@@ -149,6 +149,16 @@ internal sealed class LogStore
         return tree;
     }
 
+    /// <summary>Moves a tree to another name, and discards the tree that had it. Call it before the first commit.</summary>
+    public void Rename(string name, string newName)
+    {
+        Invariant.Check(!_hasCommitted);
+        if (!_trees.Remove(name, out var tree))
+            return;
+        tree.Rename(newName);
+        _trees[newName] = tree;
+    }
+
     /// <summary>Adds an entry to several trees, but stores it once. Reads find it only after <see cref="WriteShared"/>.</summary>
     /// <param name="trees">The same array as in the last call, if they are the same trees.</param>
     /// <param name="key">Above all keys that these trees have ever had.</param>

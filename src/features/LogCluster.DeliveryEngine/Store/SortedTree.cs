@@ -30,7 +30,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     /// <summary>The part of the tree that is in the log, oldest run first.</summary>
     public List<SortedRun> Runs { get; } = [];
 
-    public string Name => name;
+    public string Name { get; private set; } = name;
 
     public bool IsMerging => _merges.Count > 0;
 
@@ -40,6 +40,14 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     public StoreKey? FirstKey => Runs.Select(run => run.FirstKey).Append(_memtable.Count > 0 ? _memtable.Min.Key : null).Min();
 
     private int RunsPerMerge => Knob.Of(IsHashed ? 6 : 32, min: 2);
+
+    /// <summary>Call it only between the load of the store and its first commit, which writes all runs with their names.</summary>
+    public void Rename(string newName)
+    {
+        Invariant.Check(!IsMerging);
+        Name = newName;
+        Runs.ForEach(run => run.Stored.Tree = newName);
+    }
 
     public void Put(StoreKey key, ReadOnlyMemory<byte> value) => Change(key, value);
 
@@ -127,7 +135,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     private SortedRun RunFor(StoreKey firstKey)
     {
         if (Runs is not [.., var last] || IsInput(last) || firstKey < last.End)
-            Runs.Add(SortedRun.Create(blobs, name, level: 0));
+            Runs.Add(SortedRun.Create(blobs, Name, level: 0));
         return Runs[^1];
     }
 
@@ -137,7 +145,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         {
             var tier = Runs.GetRange(first, RunsPerMerge);
             if (tier.TrueForAll(run => run.Stored.Level == tier[0].Stored.Level && !IsInput(run)))
-                _merges.Add(new(tier, SortedRun.Create(blobs, name, tier[0].Stored.Level + 1)));
+                _merges.Add(new(tier, SortedRun.Create(blobs, Name, tier[0].Stored.Level + 1)));
         }
     }
 
@@ -145,7 +153,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     public void RewriteBelow(long offset)
     {
         if (!IsMerging && Runs.Exists(run => run.Stored.Tables is [var oldest, ..] && oldest.FirstOffset < offset))
-            _merges.Add(new([.. Runs], SortedRun.Create(blobs, name, Runs[0].Stored.Level)));
+            _merges.Add(new([.. Runs], SortedRun.Create(blobs, Name, Runs[0].Stored.Level)));
     }
 
     /// <summary>Writes one table of the smallest merge. True if that merge has ended.</summary>
@@ -177,7 +185,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         Invariant.Check(key.Low < long.MaxValue);
         var change = new StoreRoot.Change
         {
-            Tree = name,
+            Tree = Name,
             High = key.High,
             Low = key.Low,
             IsTrim = isTrim,

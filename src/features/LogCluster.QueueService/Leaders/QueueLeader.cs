@@ -497,7 +497,8 @@ internal sealed class QueueLeader
     private long EndTurn(DeliveryWindow window)
     {
         var (monotonicMs, dueMs) = (_node.MonotonicMs, _router.RunTurn());
-        if (window.Dead.DroppedCount > _reportedDropCount)
+        // A restored copy of a delay queue discards the messages of other queues by design.
+        if (window.Dead.DroppedCount > _reportedDropCount && _queue.Record.Copy is null)
             _node.Metrics?.Dropped.Add(window.Dead.DroppedCount - _reportedDropCount);
         _reportedDropCount = window.Dead.DroppedCount;
         if (_router.Steps.RunCount > _storedStepCount)

@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Leaders;
 /// <summary>
 /// Decides when a queue without consumers is deleted, because it is auto-delete or has expired. A queue with pending delayed messages
 /// counts as used until the last one is due. The dead-letter queue of a subscription expires once it is empty and the subscription
-/// is deleted. Only the loop of the queue leader calls it.
+/// is deleted. A restored copy of a delay queue expires after its last message. Only the loop of the queue leader calls it.
 /// </summary>
 internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardServices services, Action wake)
 {
@@ -40,8 +40,9 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
 
     public void FollowOptions()
     {
-        var expiresMs = Node.Image.RestoreSourceOf(queue.Record.Topic) is not null
-            ? null
+        var expiresMs =
+            queue.Record.Copy is not null ? CleanupIntervalMs
+            : Node.Image.RestoreSourceOf(queue.Record.Topic) is not null ? null
             : ConfiguredExpiresMs ?? (AutoCreatedQueues.SubscriptionOf(queue.Name) is null ? null : CleanupIntervalMs);
         if (expiresMs == _expiresMs)
             return;
@@ -68,8 +69,11 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
         if (_autoDeleteAtMs <= Node.MonotonicMs || queue.Subscription is { IsDurable: false })
             return removal;
         // The topology leader checks again, because a client may be subscribing right now.
-        removal.IfUnused = ConfiguredExpiresMs is null;
-        if (!removal.IfUnused || (AutoCreatedQueues.IsOrphaned(queue, services.Topology.FindQueue) && IsEmpty))
+        removal.IfUnused = ConfiguredExpiresMs is null && queue.Record.Copy is null;
+        var mayExpire = removal.IfUnused
+            ? AutoCreatedQueues.IsOrphaned(queue, services.Topology.FindQueue) && IsEmpty
+            : !Node.Image.IsRestoring(queue.Record.Topic);
+        if (mayExpire)
             return LacksDelayedMessages() ? removal : null;
         OnUsed();
         return null;
@@ -91,12 +95,15 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
     /// <summary>Returns false if no delay queue can have messages for the queue.</summary>
     private bool TryStartSearch()
     {
-        if (DeliveryDelays.SourcesOf(queue, services.Topology) is not [_, ..] delayQueues)
+        var (target, delayQueues) = queue.Record.Copy is null
+            ? (queue, DeliveryDelays.SourcesOf(queue, services.Topology))
+            : (DeliveryDelays.TargetOf(queue.Record, name => services.Topology.FindQueue(queue.VirtualHost, name)), [queue]);
+        if (target is null || delayQueues is [])
             return false;
         var search = _search = new();
         Node.Spawn(async () =>
         {
-            var lastDueMs = await services.Delays.FindLastDueMsAsync(queue, delayQueues);
+            var lastDueMs = await services.Delays.FindLastDueMsAsync(target, delayQueues);
             search.Result = new(lastDueMs, Node.MonotonicMs);
             wake();
         });

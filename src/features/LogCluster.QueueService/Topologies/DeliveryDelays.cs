@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 
@@ -6,6 +7,7 @@ namespace LogCluster.QueueService.Topologies;
 /// <summary>
 /// Implements the JMS delivery delay with a built-in <see cref="DelayedExchanges">delayed exchange</see> in each virtual host. The message
 /// is routed when it is sent, and waits in a <see cref="DelayEnvelope"/> that names its queues. No binding or client reaches that exchange.
+/// A queue that is restored alone gets a hidden copy of the saved delay queue, which delivers only that queue's messages.
 /// </summary>
 internal static class DeliveryDelays
 {
@@ -16,6 +18,8 @@ internal static class DeliveryDelays
 
     private static readonly byte[] Route = AmqpMessage.RouteOf(Exchange, "");
 
+    public static bool HasEnvelopes(QueueRecord queue) => queue.DelayedExchange == Exchange || queue.Copy is not null;
+
     /// <summary>Returns the milliseconds from this wall-clock time to a message's delivery time; 0 if it has none or is due.</summary>
     public static long DelayMsOf(MessageProperties properties, long wallClockMs) =>
         properties.IsAmqp10 && properties.ToSections().Annotations[TimeAnnotation].Number is { } dueMs && dueMs > wallClockMs
@@ -23,8 +27,13 @@ internal static class DeliveryDelays
             : 0;
 
     /// <summary>Returns the delay queues that may have messages for a queue.</summary>
-    public static List<AmqpQueue> SourcesOf(AmqpQueue queue, TopologyCache topology) =>
-        topology.FindExchange(queue.VirtualHost, Exchange) is { } exchange && topology.DelayQueueOf(exchange) is { } shared ? [shared] : [];
+    public static List<AmqpQueue> SourcesOf(AmqpQueue queue, TopologyCache topology)
+    {
+        var sources = queue.Record.RestoreSerial == 0 ? [] : topology.Queues.FindAll(other => IsCopyFor(other.Record, queue.Record));
+        if (topology.FindExchange(queue.VirtualHost, Exchange) is { } exchange && topology.DelayQueueOf(exchange) is { } shared)
+            sources.Add(shared);
+        return sources;
+    }
 
     /// <summary>Returns the head under which a message waits. Throws <see cref="AmqpException"/> for too many targets.</summary>
     public static AmqpMessage Wrap(AmqpMessage message, List<AmqpQueue> targets, AmqpQueue delayQueue)
@@ -33,7 +42,7 @@ internal static class DeliveryDelays
         {
             Head = message.Head,
             DelayQueue = delayQueue.Id,
-            Targets = targets.ConvertAll(queue => new DelayEnvelope.Target { Queue = queue.Name, Serial = SerialOf(queue) }),
+            Targets = targets.ConvertAll(queue => new DelayEnvelope.Target { Queue = queue.Name, Serial = SerialOf(queue.Record) }),
         };
         var sections = MessageSections.Of(writer =>
             writer
@@ -61,16 +70,55 @@ internal static class DeliveryDelays
     ) =>
         VersionPrefix.Decode<DelayEnvelope>(waiting.Properties.ToSections().Annotations[EnvelopeAnnotation].Data) is { } envelope
         && AmqpMessage.TryJoin(envelope.Head.Span, body: []) is { } head
-            ? (
-                head,
-                [
-                    .. from target in envelope.Targets
-                    let queue = findQueue(target.Queue)
-                    where queue is not null && (SerialOf(queue) == target.Serial || envelope.DelayQueue != delayQueue.Id)
-                    select queue,
-                ]
-            )
+            ? (head, [.. envelope.Targets.Select(target => Resolve(envelope, target, delayQueue.Record, findQueue)).OfType<AmqpQueue>()])
             : (waiting.WithoutBody(), []);
 
-    private static int SerialOf(AmqpQueue queue) => queue.Record.Subscription?.Serial ?? 0;
+    /// <summary>Returns the filter with which a saved delay queue serves a restored queue; null if the two are unrelated.</summary>
+    public static QueueRecord.DelayCopy? CopyOf(QueueRecord delayQueue, QueueRecord saved, string name, int serial)
+    {
+        if (!HasEnvelopes(delayQueue) || delayQueue.VirtualHost != saved.VirtualHost)
+            return null;
+        if (delayQueue.Copy is not null && !IsCopyFor(delayQueue, saved))
+            return null;
+        return new()
+        {
+            SavedQueue = delayQueue.Copy?.SavedQueue ?? saved.Name,
+            SavedSerial = delayQueue.Copy?.SavedSerial ?? SerialOf(saved),
+            SavedDelayQueue = delayQueue.Copy?.SavedDelayQueue ?? StrictSourceOf(saved, delayQueue),
+            Queue = name,
+            Serial = serial,
+        };
+    }
+
+    public static bool IsCopyFor(QueueRecord delayQueue, QueueRecord queue) =>
+        delayQueue.Copy is { } copy
+        && (delayQueue.VirtualHost, copy.Queue, copy.Serial) == (queue.VirtualHost, queue.Name, queue.RestoreSerial);
+
+    /// <summary>Returns the restored queue that a copy of a delay queue serves; null if it was deleted.</summary>
+    public static AmqpQueue? TargetOf(QueueRecord delayQueue, Func<string, AmqpQueue?> findQueue) =>
+        delayQueue.Copy is { } copy && findQueue(copy.Queue) is { } queue && IsCopyFor(delayQueue, queue.Record) ? queue : null;
+
+    private static AmqpQueue? Resolve(
+        DelayEnvelope envelope,
+        DelayEnvelope.Target target,
+        QueueRecord delayQueue,
+        Func<string, AmqpQueue?> findQueue
+    )
+    {
+        if (delayQueue.Copy is { } copy)
+            return target.Queue == copy.SavedQueue && Matches(copy.SavedSerial, copy.SavedDelayQueue)
+                ? TargetOf(delayQueue, findQueue)
+                : null;
+        return findQueue(target.Queue) is { } queue && Matches(SerialOf(queue.Record), StrictSourceOf(queue.Record, delayQueue))
+            ? queue
+            : null;
+
+        bool Matches(int serial, Uuid strictSource) =>
+            target.Serial == serial || (!strictSource.IsZero && envelope.DelayQueue != strictSource);
+    }
+
+    /// <summary>Returns the only delay queue id for which envelopes must have the queue's serial; zero if all must have it.</summary>
+    private static Uuid StrictSourceOf(QueueRecord queue, QueueRecord delayQueue) => queue.RestoreSerial == 0 ? delayQueue.Id : Uuid.Zero;
+
+    private static int SerialOf(QueueRecord queue) => queue.RestoreSerial != 0 ? queue.RestoreSerial : queue.Subscription?.Serial ?? 0;
 }

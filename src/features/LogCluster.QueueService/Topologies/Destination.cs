@@ -92,8 +92,8 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
     /// <summary>Whether this is the hidden queue of a delayed exchange.</summary>
     public bool IsDelayQueue => record.DelayedExchange.Length > 0;
 
-    /// <summary>Whether this is the delay queue of the <see cref="DeliveryDelays"/>.</summary>
-    public bool HasEnvelopes => record.DelayedExchange == DeliveryDelays.Exchange;
+    /// <summary>Whether this is the delay queue of the <see cref="DeliveryDelays"/>, or a restored copy of it.</summary>
+    public bool HasEnvelopes => DeliveryDelays.HasEnvelopes(record);
 
     /// <summary>The topic subscription whose messages the queue stores; null for other queues.</summary>
     public Subscription? Subscription { get; } = Subscription.Of(record);

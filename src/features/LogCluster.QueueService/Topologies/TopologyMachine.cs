@@ -183,6 +183,10 @@ internal sealed class TopologyMachine(AmqpContext node) : IStateMachine
         record.TopicId = topicId;
         record.MetadataOffset = Math.Max(record.MetadataOffset, node.Image.NextOffset);
         Write(queue.Id, record);
+        if (phase != QueuePhase.Deleting || record.RestoreSerial == 0)
+            return;
+        foreach (var copy in State.Queues.Where(other => DeliveryDelays.IsCopyFor(other.Record, record)).ToList())
+            Move(copy, QueuePhase.Deleting, copy.Record.TopicId);
     }
 
     public void Delete(Uuid id)

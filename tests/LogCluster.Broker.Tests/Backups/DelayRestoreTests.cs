@@ -1,0 +1,205 @@
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Amqp10;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Protocol;
+using LogCluster.Simulation.Amqp;
+using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
+
+namespace LogCluster.Broker.Tests.Backups;
+
+/// <summary>Restores of single queues whose virtual host has messages with a JMS delivery delay.</summary>
+public sealed class DelayRestoreTests
+{
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void A_deleted_queue_gets_each_delayed_message_once_and_at_its_time(int nodeCount)
+    {
+        using var cluster = WithBackup(nodeCount);
+        cluster.RunAmqp(1, async channel =>
+        {
+            var pointMs = await SendAndBackUpAsync(cluster, channel, 1, 30, 200);
+            await channel.CallAsync("queue.delete", "jobs");
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+
+            await RestoreAsync(cluster);
+            await SendAsync(cluster, "jobs", 20);
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+            Assert.Equal(["1", "30", "20"], await channel.DrainAsync("jobs"));
+            await cluster.Delay(TimeSpan.FromSeconds(150));
+            Assert.Equal(["200"], await channel.DrainAsync("jobs"));
+            Assert.Equal(["1", "30", "200"], await channel.DrainAsync("other"));
+
+            await cluster.Delay(TimeSpan.FromMinutes(2));
+            Assert.Equal(["amq.delay-delayed", "amq.delay-due"], DelayTopicsOf(cluster));
+            await RestoreAsync(cluster, atMs: pointMs);
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.Empty(await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void A_copy_gets_the_delayed_messages_and_deleting_it_deletes_the_rest()
+    {
+        using var cluster = WithBackup(
+            1,
+            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("super.users", "User:ANONYMOUS")
+        );
+        cluster.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(cluster, channel, 30, 3_600);
+
+            await RestoreAsync(cluster, newName: "copy");
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+
+            foreach (var name in new[] { "jobs", "other", "copy" })
+                Assert.Equal(["30"], await channel.DrainAsync(name));
+            await channel.CallAsync("queue.delete", "copy");
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.Equal(["amq.delay-delayed", "amq.delay-due"], DelayTopicsOf(cluster));
+        });
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_restored_queue_can_be_restored_again_in_another_cluster(bool isAlone)
+    {
+        using var source = WithBackup(1);
+        source.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(source, channel, 200);
+            await channel.CallAsync("queue.delete", "jobs");
+            await source.Delay(TimeSpan.FromSeconds(5));
+            await RestoreAsync(source);
+            await SendAsync(source, "jobs", 220);
+            await source.BackUpAsync();
+        });
+        using var target = source.Successor(1);
+        target.RunAmqp(1, async channel =>
+        {
+            if (isAlone)
+                await RestoreAsync(target);
+            else
+                await target.RestoreAsync(Everything());
+            await target.Delay(TimeSpan.FromSeconds(250));
+            Assert.Equal(["200", "220"], await channel.DrainAsync("jobs"));
+        });
+    }
+
+    [Fact]
+    public void Due_messages_that_were_blocked_reach_only_the_restored_queue()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(cluster, channel, 20);
+            await BlockDueTopicsAsync(isBlocked: true);
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+            await cluster.BackUpAsync();
+            Assert.Empty(await channel.DrainAsync("jobs"));
+
+            await RestoreAsync(cluster, newName: "copy");
+            await BlockDueTopicsAsync(isBlocked: false);
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+
+            foreach (var name in new[] { "jobs", "other", "copy" })
+                Assert.Equal(["20"], await channel.DrainAsync(name));
+        });
+
+        async Task BlockDueTopicsAsync(bool isBlocked)
+        {
+            using var connection = await cluster.ConnectAsync(1);
+            foreach (var topic in DelayTopicsOf(cluster).Where(name => name.EndsWith("-due", StringComparison.Ordinal)))
+                await connection.BlockAsync(topic, isBlocked);
+        }
+    }
+
+    [Fact]
+    public void Damaged_delayed_messages_fail_the_restore_until_it_is_resumed()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(cluster, channel, 1, 30);
+            var packs = cluster
+                .KeysWith($"{cluster.Image.Topics["amq.delay-delayed"].Id}")
+                .ToDictionary(key => key, key => cluster.Bucket.Objects[key], StringComparer.Ordinal);
+            foreach (var key in packs.Keys)
+                cluster.Bucket.Objects.Remove(key);
+
+            await cluster.RestoreAsync(Jobs("copy"), failing: "amq.delay for copy");
+            Assert.Equal(["1"], await channel.DrainAsync("copy"));
+
+            foreach (var (key, bytes) in packs)
+                cluster.Bucket.Objects.Add(key, bytes);
+            await cluster.Delay(TimeSpan.FromMinutes(2));
+            await cluster.BackUpAsync();
+            await RestoreAsync(cluster, "copy");
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.Equal(["30"], await channel.DrainAsync("copy"));
+        });
+    }
+
+    [Fact]
+    public void A_queue_without_delayed_messages_is_restored_completely()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(cluster, channel);
+            await SendAsync(cluster, "other", 3_600);
+            await cluster.BackUpAsync();
+
+            await RestoreAsync(cluster, newName: "copy");
+
+            await cluster.Delay(TimeSpan.FromMinutes(2));
+            Assert.Equal(["amq.delay-delayed", "amq.delay-due"], DelayTopicsOf(cluster));
+        });
+    }
+
+    [Fact]
+    public void A_backup_that_excludes_the_delayed_messages_is_reported()
+    {
+        using var cluster = WithBackup(1, ("logcluster.backup.topics.exclude", "amq.delay*"));
+        cluster.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(cluster, channel, 30);
+
+            ExpectSentence((await cluster.RestoreAsync(Jobs("copy"))).Differences, "the backup excludes the topic amq.delay");
+        });
+    }
+
+    /// <summary>Sends a message with each delay to two queues, and returns the time of the following restore point.</summary>
+    private static async Task<long> SendAndBackUpAsync(TestCluster cluster, AmqpChannel channel, params int[] seconds)
+    {
+        foreach (var name in new[] { "jobs", "other" })
+            await SendAsync(cluster, await channel.DeclareAsync(name), seconds);
+        await cluster.Delay(TimeSpan.FromSeconds(5));
+        return await cluster.BackUpAsync();
+    }
+
+    private static async Task SendAsync(TestCluster cluster, string queue, params int[] seconds)
+    {
+        var sender = await (await cluster.OpenAmqp10Async(1)).SenderAsync($"/queues/{queue}");
+        foreach (var delay in seconds)
+            await sender.SendAsync($"{delay}", cluster.ClientTime.DeliveryDelayOf(delay));
+    }
+
+    private static async Task RestoreAsync(TestCluster cluster, string newName = "", long atMs = -1) =>
+        Assert.Empty((await cluster.RestoreAsync(Jobs(newName, atMs))).Differences);
+
+    private static BackupRequest Jobs(string newName, long atMs = -1) =>
+        new()
+        {
+            Scope = RestoreScope.Queue,
+            Name = "jobs",
+            NewName = newName,
+            AtMs = atMs,
+            Address = Address,
+        };
+
+    private static List<string> DelayTopicsOf(TestCluster cluster) =>
+        [.. cluster.Image.Topics.Keys.Where(name => name.StartsWith("amq.delay", StringComparison.Ordinal)).Order(StringComparer.Ordinal)];
+}
