@@ -110,7 +110,8 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     /// <summary>
     /// Shows a visitor each message that was committed before this call and stays pending during it, in short steps between the turns.
-    /// Returns false if the exchange is not loaded, or does not catch up with its log. Throws <see cref="IOException"/>.
+    /// The visitor only borrows a message. Returns false if the exchange is not loaded, or does not catch up with its log.
+    /// Throws <see cref="IOException"/>.
     /// </summary>
     public async Task<bool> TryVisitPendingAsync(Action<ExchangeMessage> visit)
     {
@@ -123,19 +124,22 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         }
 
         using var pages = exchange?.ListPending().GetEnumerator();
-        while (pages is not null)
-        {
+        bool? isComplete;
+        while ((isComplete = await InTurnAsync(VisitPage)) is null)
             await Task.Yield();
-            using var turn = await _turn.AcquireAsync();
-            if (_exchange != exchange || !IsLeading)
-                break;
+        return isComplete.Value;
+
+        // Returns null while pages remain.
+        bool? VisitPage()
+        {
+            if (pages is null || _exchange != exchange || !IsLeading)
+                return false;
             if (!pages.MoveNext())
                 return true;
             foreach (var message in pages.Current)
                 visit(message);
+            return null;
         }
-
-        return false;
     }
 
     private async Task LeadAsync()
