@@ -171,6 +171,21 @@ public sealed class DelayRestoreTests
         });
     }
 
+    [Fact]
+    public void Restoring_everything_beside_a_surviving_delay_queue_reports_the_missing_messages()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, async channel =>
+        {
+            await SendAndBackUpAsync(cluster, channel, 30);
+            Assert.Empty((await cluster.RestoreAsync(Everything())).Differences);
+            await channel.CallAsync("queue.delete", "jobs");
+            await cluster.Delay(TimeSpan.FromSeconds(40));
+
+            ExpectSentence((await cluster.RestoreAsync(Everything())).Differences, "lack any JMS delayed messages");
+        });
+    }
+
     /// <summary>Sends a message with each delay to two queues, and returns the time of the following restore point.</summary>
     private static async Task<long> SendAndBackUpAsync(TestCluster cluster, AmqpChannel channel, params int[] seconds)
     {

@@ -213,9 +213,26 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var state = PlanQueue(saved, target);
         if (saved == Selection.SingleQueue && state is RestoreState.Pending or RestoreState.Restored)
             PlanDelayedMessages(saved, target, state);
+        else if (state == RestoreState.Pending && saved.DelayTopic.Length == 0 && HasSurvivingDelayQueue(saved.VirtualHost))
+            plan.AddDifferences(
+                $"The restored queues of the virtual host {saved.VirtualHost} lack any JMS delayed messages that became due while they "
+                    + "were missing. To include those messages, restore each queue with logctl restore queue."
+            );
         if (Selection.Scope == RestoreScope.Queue && state == RestoreState.Pending)
             plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "outstanding message")}.");
     }
+
+    /// <summary>A surviving delay queue is not restored, and has discarded the due messages of missing queues.</summary>
+    private bool HasSurvivingDelayQueue(string virtualHost) =>
+        topology?.FindExchange(virtualHost, DeliveryDelays.Exchange) is { } exchange
+        && topology.DelayQueueOf(exchange) is { } delayQueue
+        && Selection.Definitions.Queues.Any(saved => saved.Id == delayQueue.Id);
+
+    /// <summary>Finds the queue of the same name. A lookup by name hides delay queues from clients.</summary>
+    private QueueRecord? FindExisting(QueueRecord target) =>
+        target.DelayTopic.Length == 0
+            ? topology?.FindQueue(target.VirtualHost, target.Name)?.Record
+            : topology?.Queues.Find(queue => (queue.VirtualHost, queue.Name) == (target.VirtualHost, target.Name))?.Record;
 
     private RestoreState PlanQueue(QueueRecord saved, QueueRecord target)
     {
@@ -242,10 +259,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             : plan.Topics.Find(one => one.Saved.Id == saved.TopicId);
         if (item.State == RestoreState.Pending)
             plan.Queues.Add(new(saved, target, topic, item));
-        else if (
-            topology?.FindQueue(target.VirtualHost, target.Name)?.Record is { } existing
-            && RestoreOrigin.IsPresent(existing.Topic, saved.TopicId, image)
-        )
+        else if (FindExisting(target) is { } existing && RestoreOrigin.IsPresent(existing.Topic, saved.TopicId, image))
             plan.PresentQueues[saved.Id] = existing.Id;
         else if (item.State != RestoreState.Failed)
             ReportConflict(item);
