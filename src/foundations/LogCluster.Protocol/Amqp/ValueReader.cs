@@ -70,14 +70,6 @@ public struct ValueReader
     private static (FormatCode Code, Descriptor Descriptor) ReadConstructor(ReadOnlyMemory<byte> bytes, ref int position)
     {
         var span = bytes.Span;
-
-        // Clients encode nearly every descriptor as a one-byte code.
-        if (span[position..] is [0x00, 0x53, >= (byte)Descriptor.Open and <= (byte)Descriptor.Footer and var known, not 0 and var next, ..])
-        {
-            position += 4;
-            return ((FormatCode)next, (Descriptor)known);
-        }
-
         var descriptor = Descriptor.None;
         for (var depth = 0; depth <= DescriptorsMax; depth++)
         {
