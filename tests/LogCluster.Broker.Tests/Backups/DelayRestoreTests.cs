@@ -116,29 +116,51 @@ public sealed class DelayRestoreTests
         }
     }
 
-    [Fact]
-    public void Damaged_delayed_messages_fail_the_restore_until_it_is_resumed()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Damaged_delayed_messages_fail_the_restore_until_they_are_repaired(bool cancels)
     {
         using var cluster = WithBackup(1);
         cluster.RunAmqp(1, async channel =>
         {
-            await SendAndBackUpAsync(cluster, channel, 1, 30);
-            var packs = cluster
-                .KeysWith($"{cluster.Image.Topics["amq.delay-delayed"].Id}")
-                .ToDictionary(key => key, key => cluster.Bucket.Objects[key], StringComparer.Ordinal);
-            foreach (var key in packs.Keys)
-                cluster.Bucket.Objects.Remove(key);
+            var pointMs = await SendAndBackUpAsync(cluster, channel, 1, 30);
+            var packs = RemoveDelayedPacks(cluster);
 
-            await cluster.RestoreAsync(Jobs("copy"), failing: "amq.delay for copy");
-            Assert.Equal(["1"], await channel.DrainAsync("copy"));
+            await cluster.RestoreAsync(Jobs("copy"), "copy", "amq.delay for copy");
+            if (cancels)
+            {
+                await cluster.OperateAsync(BackupAction.CancelRestore);
+                await cluster.Delay(TimeSpan.FromSeconds(5));
+                await cluster.RestoreAsync(Jobs("copy", pointMs), "copy", "amq.delay for copy");
+            }
 
             foreach (var (key, bytes) in packs)
-                cluster.Bucket.Objects.Add(key, bytes);
+                cluster.Bucket.Objects[key] = bytes;
             await cluster.Delay(TimeSpan.FromMinutes(2));
             await cluster.BackUpAsync();
             await RestoreAsync(cluster, "copy");
             await cluster.Delay(TimeSpan.FromSeconds(10));
-            Assert.Equal(["30"], await channel.DrainAsync("copy"));
+            Assert.Equal(["1", "30"], await channel.DrainAsync("copy"));
+        });
+    }
+
+    [Fact]
+    public void Skipped_delayed_messages_are_reported_by_every_repetition()
+    {
+        using var cluster = WithBackup(1);
+        cluster.RunAmqp(1, async channel =>
+        {
+            var request = Jobs("copy", await SendAndBackUpAsync(cluster, channel, 1, 30));
+            RemoveDelayedPacks(cluster);
+            request.SkipsDamage = true;
+
+            ExpectSentence((await cluster.RestoreAsync(request)).Differences, "may lack delayed messages");
+            Assert.Equal(["1"], await channel.DrainAsync("copy"));
+
+            await cluster.Delay(TimeSpan.FromMinutes(2));
+            Assert.Equal(["amq.delay-delayed", "amq.delay-due"], DelayTopicsOf(cluster));
+            ExpectSentence((await cluster.RestoreAsync(request)).Differences, "may lack delayed messages");
         });
     }
 
@@ -200,6 +222,17 @@ public sealed class DelayRestoreTests
         var sender = await (await cluster.OpenAmqp10Async(1)).SenderAsync($"/queues/{queue}");
         foreach (var delay in seconds)
             await sender.SendAsync($"{delay}", cluster.ClientTime.DeliveryDelayOf(delay));
+    }
+
+    /// <summary>Deletes the packs with delayed messages from the repository, and returns them.</summary>
+    private static Dictionary<string, byte[]> RemoveDelayedPacks(TestCluster cluster)
+    {
+        var packs = cluster
+            .KeysWith($"{cluster.Image.Topics["amq.delay-delayed"].Id}")
+            .ToDictionary(key => key, key => cluster.Bucket.Objects[key], StringComparer.Ordinal);
+        foreach (var key in packs.Keys)
+            cluster.Bucket.Objects.Remove(key);
+        return packs;
     }
 
     private static async Task RestoreAsync(TestCluster cluster, string newName = "", long atMs = -1) =>

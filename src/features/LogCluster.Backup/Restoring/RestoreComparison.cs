@@ -73,6 +73,8 @@ internal sealed class RestoreComparison(BackupContext node, StepSender steps, Re
 
         if (RestoreOrigin.Of(name, image) is { HasGaps: true } origin && origin.TopicId == saved.Id)
             plan.AddDifferences($"The topic {name} has offset gaps, because --skip-damaged has omitted records.");
+        if (RestoreOrigin.Of(name, image) is { HasDelayGaps: true } queue && queue.TopicId == saved.Id)
+            plan.AddDifferences($"The queue with the topic {name} may lack delayed messages, because --skip-damaged has omitted some.");
         foreach (var led in saved.Partitions.GroupBy(partition => StepSender.LeaderOf(topic, partition.Index)))
         {
             var marks = new CaptureOffsetsRequest.TopicMarks

@@ -291,7 +291,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             copy.DelayTopic = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-delayed", node.Config.AmqpVirtualHosts);
             copy.Topic = copy.Resource = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-due", node.Config.AmqpVirtualHosts);
             target.RestoreSerial = serial;
-            // Once the queue is restored, a missing copy has delivered its messages already.
+            // A queue becomes visible together with its copies, so the missing copy of a restored queue has delivered its messages.
             if (queueState == RestoreState.Pending || Selection.TopicsOf(copy).Any(image.IsRestoring))
                 PlanQueue(delayQueue, copy);
         }

@@ -52,6 +52,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         // A damaged queue gets its bindings too, so that dead letters wait for it.
         var declared = Queues.Where(queue => queue.Topic is not null).ToList();
         await FillAsync();
+        FailQueuesWithoutTopics();
         await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
         await _topology.ConnectAsync(declared.Union(Queues));
         FailQueuesWithoutTopics();
@@ -231,6 +232,8 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         foreach (var topic in Topics.Where(topic => image.FindTopic(topic.Id) is null))
             Fail(topic.Item, "it was deleted during its restore");
         Invariant.Check(Topics.All(topic => topic.FinishedCount == topic.Saved.Partitions.Count));
+        FailQueueWithItsCopies();
+        await RecordDelayGapsAsync(image);
         await node.ConfigureAsync(Topics.Select(topic => ConfigResource.Topic(topic.Name)), (MetadataImage.RestoreIncompleteKey, null));
         var restored = plan.Report.Items.FindAll(item => item.State == RestoreState.Pending);
         restored.ForEach(item => item.State = RestoreState.Restored);
@@ -239,16 +242,41 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             node.Log.LogTopicRestored(names, plan.Archive.Repository);
     }
 
+    /// <summary>Records the gaps of a delay queue's copy with the restored queue, because the copy deletes itself.</summary>
+    private async Task RecordDelayGapsAsync(MetadataImage image)
+    {
+        var copyTopics = Queues.Where(queue => queue.Target.Copy is not null).SelectMany(queue => Selection.TopicsOf(queue.Target));
+        if (!copyTopics.Any(name => RestoreOrigin.Of(name, image) is { HasGaps: true }))
+            return;
+        foreach (var topic in Queues.Where(queue => queue.Target.Copy is null).Select(queue => queue.Topic).OfType<PlannedTopic>())
+        {
+            var origin = RestoreOrigin.Of(topic.Name, image)! with { HasDelayGaps = true };
+            await node.ConfigureAsync([ConfigResource.Topic(topic.Name)], (BackupKeys.OriginKey, $"{origin}"));
+        }
+    }
+
     private void FailQueuesWithoutTopics()
     {
         foreach (
             var queue in Queues.Where(queue => queue.Topic is { IsPending: false } || node.Image.FindTopic(queue.Target.Topic) is null)
         )
             Fail(queue.Item, $"its topic {queue.Target.Topic} is not restored");
-        // A copy of a delay queue would discard its due messages while their queue is missing.
-        var hasFailed = plan.Queues.Exists(queue => queue.Target.Copy is null && queue.Item.State == RestoreState.Failed);
-        foreach (var queue in Queues.Where(queue => hasFailed && queue.Target.Copy is not null))
-            Fail(queue.Item, "its queue is not restored");
+        FailQueueWithItsCopies();
+    }
+
+    /// <summary>
+    /// A single queue and its copies of delay queues are restored together or not at all. A copy without its queue would discard the due
+    /// messages, and a queue without its copy would look complete after <c>restore cancel</c>.
+    /// </summary>
+    private void FailQueueWithItsCopies()
+    {
+        if (
+            !plan.Queues.Exists(queue => queue.Target.Copy is not null)
+            || plan.Queues.Find(queue => queue.Item.State == RestoreState.Failed) is not { } failed
+        )
+            return;
+        foreach (var queue in Queues)
+            Fail(queue.Item, failed.Target.Copy is null ? "its queue is not restored" : "its delayed messages are not restored");
     }
 
     private Task ForEachAsync<T>(IEnumerable<T> parts, Func<T, BackupResponse.RestoreItem> itemOf, Func<T, Task> action) =>

@@ -5,15 +5,19 @@ namespace LogCluster.Backup.Runtime;
 
 /// <summary>Identifies the saved topic from which a topic was restored. Unlike <c>restore.source</c>, it survives the release.</summary>
 /// <param name="HasGaps">The restore has skipped damaged objects.</param>
-internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId, bool HasGaps = false)
+/// <param name="HasDelayGaps">The restore has skipped damaged objects with delayed messages, which may belong to this queue.</param>
+internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId, bool HasGaps = false, bool HasDelayGaps = false)
 {
+    private const string GapsFlag = "gaps";
+    private const string DelayGapsFlag = "delay-gaps";
+
     /// <summary>Returns the origin of a topic; null if it was not restored.</summary>
     public static RestoreOrigin? Of(string topic, MetadataImage image) =>
         (image.ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(BackupKeys.OriginKey) ?? image.RestoreSourceOf(topic))?.Split('/')
             is [var backup, var time, var saved, .. var flags]
         && long.TryParse(time, CultureInfo.InvariantCulture, out var timeMs)
         && Uuid.TryParse(saved, out var id)
-            ? new(backup, timeMs, id, flags.Length > 0)
+            ? new(backup, timeMs, id, flags.Contains(GapsFlag), flags.Contains(DelayGapsFlag))
             : null;
 
     /// <summary>Returns the origins of the topics whose restore is incomplete.</summary>
@@ -28,5 +32,6 @@ internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId,
     public static bool IsRecovered(RestorePoint.DeletedItem item, MetadataImage image) =>
         IsPresent(item.Topic, item.TopicId, image) && (item.VirtualHost.Length == 0 || image.FindTopic(item.TopicId) is null);
 
-    public override string ToString() => $"{BackupId}/{TimeMs}/{TopicId}{(HasGaps ? "/gaps" : "")}";
+    public override string ToString() =>
+        $"{BackupId}/{TimeMs}/{TopicId}{(HasGaps ? $"/{GapsFlag}" : "")}{(HasDelayGaps ? $"/{DelayGapsFlag}" : "")}";
 }
