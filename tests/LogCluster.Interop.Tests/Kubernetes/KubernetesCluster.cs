@@ -38,7 +38,7 @@ public sealed class KubernetesCluster : IAsyncLifetime
     public static string? PreviousRelease { get; } =
         Environment.GetEnvironmentVariable("PREVIOUS_RELEASE") is { Length: > 0 } directory ? directory : null;
 
-    public static string PreviousServer => $"{PreviousRelease}/server/logcluster";
+    public static string PreviousServer => $"{PreviousRelease}/logcluster";
 
     /// <summary>Three healthy nodes that the tests share. A test that removes or scales nodes installs its own.</summary>
     internal async Task<Release> ReleaseAsync()
@@ -73,7 +73,7 @@ public sealed class KubernetesCluster : IAsyncLifetime
         // The machine's own programs stand for those of busybox.
         List<string> images = ["busybox: {}", AddImage("logcluster", Executables.Server, Executables.Logctl)];
         if (PreviousRelease is not null)
-            images.Add(AddImage(PreviousImage, PreviousServer, $"{PreviousRelease}/logctl/logctl"));
+            images.Add(AddImage(PreviousImage, PreviousServer, $"{PreviousRelease}/logctl"));
         // The user of the containers reads them.
         await new Tool("chmod", "-R", "a+rX", _directory).RunAsync();
         await File.WriteAllLinesAsync(Path.Combine(_directory, "images.yaml"), images);
