@@ -4,7 +4,7 @@
 name: logcluster-one-node
 services:
   kafka:
-    image: ${IMAGE:-logcluster:0.10.0}
+    image: ${IMAGE:-logcluster:0.11.0}
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:5672:5672", "127.0.0.1:15672:15672", "127.0.0.1:8081:8081", "127.0.0.1:9292:9292"]
     environment:
       LOGCLUSTER_AMQP_LISTENERS: PLAINTEXT://:5672
