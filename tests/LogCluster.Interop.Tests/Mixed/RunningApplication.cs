@@ -21,7 +21,9 @@ internal sealed class RunningApplication : IAsyncDisposable
     /// <summary>For each group, the offsets at which it has read each record.</summary>
     private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
     private readonly HashSet<int> _unacknowledged = [];
-    private readonly HashSet<int> _mayBeDoubled = [];
+
+    /// <summary>For each stop of a Kafka node, the records that were in flight.</summary>
+    private readonly List<(int First, int End)> _kafkaStops = [];
     private readonly string _bootstrap;
     private readonly Task _producing;
     private readonly Task _consuming;
@@ -53,7 +55,7 @@ internal sealed class RunningApplication : IAsyncDisposable
         lock (_lock)
             first = _unacknowledged.DefaultIfEmpty(Sent).Min();
         await stop();
-        _mayBeDoubled.UnionWith(Enumerable.Range(first, Sent - first));
+        _kafkaStops.Add((first, Sent));
     }
 
     private async Task ProduceAsync(string bootstrap)
@@ -175,10 +177,18 @@ internal sealed class RunningApplication : IAsyncDisposable
         await _stopConsuming.CancelAsync();
         await _consuming;
         Assert.Empty(_errors);
-        foreach (var seen in _groups.Values)
+        foreach (var (protocol, seen) in _groups)
         {
             Assert.Empty(Enumerable.Range(0, Sent).Where(number => !seen.ContainsKey(number)).Take(10));
-            Assert.Empty(seen.Where(entry => entry.Value.Count > 1 && !_mayBeDoubled.Contains(entry.Key)).Take(10));
+            var repeated = seen.Where(entry => entry.Value.Count > 1)
+                .Where(entry => !_kafkaStops.Exists(stop => stop.First <= entry.Key && entry.Key < stop.End))
+                .Select(entry => $"{entry.Key} at offsets {string.Join(" and ", entry.Value)}")
+                .ToList();
+            Assert.True(
+                repeated.Count == 0,
+                $"The {protocol} group read {repeated.Count} of {Sent} records repeatedly: {string.Join(", ", repeated.Take(10))}. "
+                    + $"Kafka nodes stopped during these record ranges: {string.Join(", ", _kafkaStops)}."
+            );
         }
     }
 
