@@ -11,35 +11,36 @@ public static class Ports
     private const int PortMin = 10_000;
     private const int PortMax = 31_000;
 
-    private const int RecentPortsMax = 1_000;
+    private const int ReservationsMax = 1_000;
 
-    /// <summary>The ports that were given out last. Their nodes may not listen yet, or may be restarting.</summary>
-    private static readonly Queue<int> Recent = new();
+    /// <summary>
+    /// The most recently assigned ports. Their nodes may not listen yet, or may be restarting. Each reservation is a UDP socket on the same
+    /// port number, which excludes other test processes, but not the node's TCP listener.
+    /// </summary>
+    private static readonly Queue<UdpClient> Reservations = new();
 
-    /// <summary>A port that is not in use.</summary>
-    /// <param name="offsets">For a program that derives more ports from the first one: these are free, too.</param>
+    /// <summary>Reserves a port that is not in use.</summary>
+    /// <param name="offsets">For a program that derives more ports from the first one: these are reserved, too.</param>
     public static int Free(params IEnumerable<int> offsets)
     {
-        lock (Recent)
+        lock (Reservations)
         {
             while (true)
             {
                 var first = Random.Shared.Next(PortMin, PortMax);
-                var ports = offsets.Select(offset => first + offset).Append(first).ToList();
-                if (ports.Exists(port => port > PortMax || Recent.Contains(port)) || !ports.TrueForAll(IsFree))
-                    continue;
-                ports.ForEach(Recent.Enqueue);
-                while (Recent.Count > RecentPortsMax)
-                    Recent.Dequeue();
-                return first;
+                if (offsets.Append(0).Distinct().All(offset => first + offset <= PortMax && TryReserve(first + offset)))
+                    return first;
             }
         }
     }
 
-    private static bool IsFree(int port)
+    private static bool TryReserve(int port)
     {
         try
         {
+            Reservations.Enqueue(new UdpClient(new IPEndPoint(IPAddress.Loopback, port)));
+            if (Reservations.Count > ReservationsMax)
+                Reservations.Dequeue().Dispose();
             using var probe = new TcpListener(IPAddress.Loopback, port);
             probe.Start();
             return true;
