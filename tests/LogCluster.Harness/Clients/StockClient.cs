@@ -26,11 +26,13 @@ public static class StockClient
             ["sasl.password"] = password,
         };
 
+    /// <param name="onIdempotenceLog">Receives the librdkafka debug log for sequence numbers and producer epochs.</param>
     public static IProducer<string?, string> Producer(
         string bootstrap,
         Acks acks = Acks.All,
         bool idempotent = false,
-        int messageTimeoutMs = 60_000
+        int messageTimeoutMs = 60_000,
+        Action<LogMessage>? onIdempotenceLog = null
     ) => new ProducerBuilder<string?, string>(
             new ProducerConfig(Reaching(bootstrap))
             {
@@ -40,8 +42,9 @@ public static class StockClient
                 MessageTimeoutMs = messageTimeoutMs,
                 ReconnectBackoffMs = 20,
                 ReconnectBackoffMaxMs = 200,
+                Debug = onIdempotenceLog is null ? null : "eos",
             }
-        ).SetLogHandler((_, _) => { }).Build();
+        ).SetLogHandler((_, line) => onIdempotenceLog?.Invoke(line)).Build();
 
     /// <summary>Reads partition 0 without a group, from <paramref name="offset"/> or the start.</summary>
     /// <param name="reportsEnds">True to get a result also when the consumer reaches the end of a partition.</param>

@@ -18,6 +18,9 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     /// <summary>The metadata.version to format with; null for the newest.</summary>
     public string? Release { get; init; }
 
+    /// <summary>The program that was started last.</summary>
+    public NodeProgram Program { get; private set; }
+
     public string Bootstrap => $"127.0.0.1:{port}";
 
     public string DataDirectory { get; } = Path.Combine(directory, "data");
@@ -72,6 +75,7 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     public Task StartAsync(NodeProgram program)
     {
         _process?.Dispose();
+        Program = program;
         _process = new NodeProcess(
             program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile]
         );

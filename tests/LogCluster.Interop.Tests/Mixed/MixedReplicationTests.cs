@@ -8,7 +8,7 @@ public sealed class MixedReplicationTests
     public async Task Replicas_are_equal_under_every_leader()
     {
         await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.Kafka, NodeProgram.LogCluster);
-        await using var application = new RunningApplication(cluster.Bootstrap);
+        await using var application = new RunningApplication(cluster.Bootstrap) { MixedNodes = cluster.Nodes };
         foreach (var leader in cluster.Nodes.Reverse().Concat([cluster.Nodes[2]]))
         {
             await cluster.LeadAllFromAsync(leader);
@@ -16,7 +16,7 @@ public sealed class MixedReplicationTests
         }
 
         await application.CompleteAsync();
-        Assert.Equal(application.Sent, cluster.EndOffset());
+        Assert.Equal(application.Read, cluster.EndOffset());
         foreach (var node in cluster.Nodes)
             await node.StopAsync();
         for (var partition = 0; partition < MixedCluster.Partitions; partition++)

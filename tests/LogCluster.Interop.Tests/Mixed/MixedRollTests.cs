@@ -11,14 +11,14 @@ public sealed class MixedRollTests(ITestOutputHelper output)
     public async Task A_cluster_of_Kafka_is_rolled_to_LogCluster_and_back_under_load()
     {
         await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.Kafka, NodeProgram.Kafka);
-        await using var application = new RunningApplication(cluster.Bootstrap);
+        await using var application = new RunningApplication(cluster.Bootstrap) { MixedNodes = cluster.Nodes };
         await using var producer = await StrictProducer.StartAsync(cluster.Bootstrap);
         await using var pipelines = await Pipelines.StartAsync(cluster.Bootstrap);
         foreach (var program in new[] { NodeProgram.LogCluster, NodeProgram.Kafka })
         {
             foreach (var node in cluster.Nodes)
             {
-                await (program == NodeProgram.LogCluster ? application.WhileKafkaStopsAsync(node.StopAsync) : node.StopAsync());
+                await node.StopAsync();
                 await node.StartAsync(program);
                 await cluster.AllInSyncAsync(except: node);
             }
@@ -28,7 +28,7 @@ public sealed class MixedRollTests(ITestOutputHelper output)
 
         await pipelines.CompleteAsync();
         await application.CompleteAsync();
-        output.WriteLine($"{application.Sent} records; {application.Read - application.Sent} were doubled while a node of Kafka stopped");
+        output.WriteLine($"{application.Sent} records; {application.Read - application.Sent} duplicates after sequence errors from Kafka");
         Assert.Equal(application.Read, cluster.EndOffset());
         await producer.CompleteAsync();
     }
@@ -52,7 +52,7 @@ public sealed class MixedRollTests(ITestOutputHelper output)
             release,
             [NodeProgram.Kafka, NodeProgram.LogCluster, NodeProgram.LogCluster]
         );
-        await using var application = new RunningApplication(cluster.Bootstrap);
+        await using var application = new RunningApplication(cluster.Bootstrap) { MixedNodes = cluster.Nodes };
         await using var producer = await StrictProducer.StartAsync(cluster.Bootstrap);
         foreach (
             var (index, program) in new[]
@@ -66,7 +66,7 @@ public sealed class MixedRollTests(ITestOutputHelper output)
         {
             await producer.NextCommitAsync();
             var node = cluster.Nodes[index];
-            await ((index, program) is (0, NodeProgram.LogCluster) ? application.WhileKafkaStopsAsync(node.StopAsync) : node.StopAsync());
+            await node.StopAsync();
             await node.StartAsync(program);
             await cluster.AllInSyncAsync(except: node);
         }

@@ -22,8 +22,11 @@ internal sealed class RunningApplication : IAsyncDisposable
     private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
     private readonly HashSet<int> _unacknowledged = [];
 
-    /// <summary>For each stop of a Kafka node, the records that were in flight.</summary>
-    private readonly List<(int First, int End)> _kafkaStops = [];
+    /// <summary>The records that were unacknowledged when a Kafka node caused an epoch bump. Only these may be duplicated.</summary>
+    private readonly HashSet<int> _duplicable = [];
+
+    /// <summary>The errors after which the producer bumped its epoch, and could therefore write records again.</summary>
+    private readonly List<string> _epochBumps = [];
     private readonly string _bootstrap;
     private readonly Task _producing;
     private readonly Task _consuming;
@@ -40,27 +43,17 @@ internal sealed class RunningApplication : IAsyncDisposable
         _consuming = Task.WhenAll(_groups.Keys.Select(protocol => Task.Run(() => Consume(bootstrap, protocol))));
     }
 
+    /// <summary>The nodes of a cluster in which some nodes run Kafka; otherwise empty.</summary>
+    public IReadOnlyList<MixedNode> MixedNodes { get; init; } = [];
+
     public int Sent => Volatile.Read(ref _sent);
 
     /// <summary>Valid after <see cref="CompleteAsync"/>.</summary>
     public int Read => _groups.Values.First().Values.Sum(offsets => offsets.Count);
 
-    /// <summary>
-    /// A leader of Kafka that stops responds NOT_LEADER_OR_FOLLOWER to a batch that it has appended, and librdkafka may then write its
-    /// records again. So records that are in flight during such a stop may be in the log twice.
-    /// </summary>
-    public async Task WhileKafkaStopsAsync(Func<Task> stop)
-    {
-        int first;
-        lock (_lock)
-            first = _unacknowledged.DefaultIfEmpty(Sent).Min();
-        await stop();
-        _kafkaStops.Add((first, Sent));
-    }
-
     private async Task ProduceAsync(string bootstrap)
     {
-        using var producer = StockClient.Producer(bootstrap, idempotent: true);
+        using var producer = StockClient.Producer(bootstrap, idempotent: true, onIdempotenceLog: NoteEpochBump);
         var pending = new List<Task>();
         while (!_stopProducing.IsCancellationRequested)
         {
@@ -135,6 +128,26 @@ internal sealed class RunningApplication : IAsyncDisposable
             Note($"consumer: {error}");
     }
 
+    /// <summary>
+    /// A Kafka node that becomes the leader between two pipelined batches rejects the first batch, and reports a sequence gap for the
+    /// second. librdkafka then bumps its epoch and resends all unacknowledged records, including those that the previous leader appended.
+    /// </summary>
+    private void NoteEpochBump(LogMessage line)
+    {
+        if (line.Facility is not ("ERRSEQ" or "UNKPID"))
+            return;
+
+        // Each line starts with the broker thread, as in [thrd:127.0.0.1:9092/1].
+        var thread = line.Message[..line.Message.IndexOf(']')];
+        var program = MixedNodes.FirstOrDefault(node => thread.EndsWith($"/{node.Id}", StringComparison.Ordinal))?.Program;
+        lock (_lock)
+        {
+            _epochBumps.Add($"{program ?? NodeProgram.LogCluster} at record {Sent}: {line.Message}");
+            if (program == NodeProgram.Kafka && line.Facility == "ERRSEQ")
+                _duplicable.UnionWith(_unacknowledged);
+        }
+    }
+
     private void Note(string error)
     {
         lock (_lock)
@@ -180,14 +193,13 @@ internal sealed class RunningApplication : IAsyncDisposable
         foreach (var (protocol, seen) in _groups)
         {
             Assert.Empty(Enumerable.Range(0, Sent).Where(number => !seen.ContainsKey(number)).Take(10));
-            var repeated = seen.Where(entry => entry.Value.Count > 1)
-                .Where(entry => !_kafkaStops.Exists(stop => stop.First <= entry.Key && entry.Key < stop.End))
+            var repeated = seen.Where(entry => entry.Value.Count > 1 && !_duplicable.Contains(entry.Key))
                 .Select(entry => $"{entry.Key} at offsets {string.Join(" and ", entry.Value)}")
                 .ToList();
             Assert.True(
                 repeated.Count == 0,
                 $"The {protocol} group read {repeated.Count} of {Sent} records repeatedly: {string.Join(", ", repeated.Take(10))}. "
-                    + $"Kafka nodes stopped during these record ranges: {string.Join(", ", _kafkaStops)}."
+                    + $"The producer bumped its epoch for these errors: {string.Join("; ", _epochBumps)}."
             );
         }
     }

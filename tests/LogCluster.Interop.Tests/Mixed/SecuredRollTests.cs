@@ -73,7 +73,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await _files.ApplyUserAsync(All("BROKER"), Allowed);
         await HealthyAsync();
         StockClient.UseLogin(All("CLIENT"), _files.UserLogin);
-        await using var application = new RunningApplication(All("CLIENT"));
+        await using var application = new RunningApplication(All("CLIENT")) { MixedNodes = _nodes };
         foreach (var node in _nodes[1..])
         {
             await node.StopAsync();
@@ -103,7 +103,10 @@ public sealed class SecuredRollTests : IAsyncLifetime
         await _files.ApplyUserAsync(All("BROKER"), "topic/*", "group/*", "transactional-id/*");
         await _files.LogctlAsync(All("BROKER"), "migrate", "check");
         StockClient.UseLogin(clients, _files.UserLogin);
-        await using var application = new RunningApplication(clients, GroupProtocol.Classic, GroupProtocol.Consumer);
+        await using var application = new RunningApplication(clients, GroupProtocol.Classic, GroupProtocol.Consumer)
+        {
+            MixedNodes = _nodes,
+        };
         await using var transactions = await StrictProducer.StartAsync(clients);
         await using var queue = await QueueApplication.StartAsync(clients, hasDeadLetters: kafkaHome is null);
 
@@ -118,7 +121,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         {
             foreach (var node in _nodes)
             {
-                await (program == NodeProgram.LogCluster ? application.WhileKafkaStopsAsync(node.StopAsync) : node.StopAsync());
+                await node.StopAsync();
                 await node.StartAsync(program);
                 await _files.LogctlAsync(All("BROKER"), "health", "--before-stop", $"{(node.Id % _nodes.Length) + 1}", "--wait", "2m");
                 await WorkAsync();

@@ -248,8 +248,8 @@ public sealed class ProduceService(
         && partition.Log.FindProducer(header.ProducerId) is null;
 
     /// <summary>
-    /// The next leader may have this batch. After NOT_LEADER_OR_FOLLOWER librdkafka treats it as unwritten and merges it with later
-    /// records. The next leader refuses such a batch, and librdkafka then writes the records again under another epoch.
+    /// Returns a retriable error with an unknown outcome, because the next leader may have this batch. After NOT_LEADER_OR_FOLLOWER,
+    /// librdkafka would mark the batch as not persisted.
     /// </summary>
     private static ErrorCode ErrorAfterAppend(ErrorCode error) =>
         error is ErrorCode.NotLeaderOrFollower or ErrorCode.KafkaStorageError ? ErrorCode.NotEnoughReplicasAfterAppend : error;
