@@ -169,6 +169,13 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
         );
     }
 
+    [Fact]
+    public void Only_the_first_topic_permission_of_a_user_in_a_virtual_host_returns_201()
+    {
+        Expect(201, "admin", "PUT topic-permissions/bank/shop", """{"exchange":"amq.topic","write":".*","read":".*"}""");
+        Expect(204, "admin", "PUT topic-permissions/bank/shop", """{"exchange":"events","write":".*","read":".*"}""");
+    }
+
     [Theory]
     [InlineData("vhost-limits/bank/max-connections")]
     [InlineData("user-limits/shop/max-connections")]

@@ -63,6 +63,9 @@ internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
     public async Task<ManagementResponse> PutAsync(string host, string user, JsonInput json)
     {
         var isNew = call.Catalog.Current.Find(KeyOf(host, user, json)) is null;
+
+        // As in RabbitMQ, one HTTP resource contains the topic permissions for all exchanges, so only the first one creates it.
+        var isFirst = FindIn(host, user) is [];
         CatalogEntry[] changes;
         try
         {
@@ -73,7 +76,7 @@ internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
             throw AmqpException.Precondition(e.Message + await RevokeAsync(host, user, json));
         }
         await call.Catalog.ApplyAsync(changes);
-        return ManagementResponse.Stored(isNew);
+        return ManagementResponse.Stored(isFirst);
     }
 
     /// <summary>
@@ -101,7 +104,7 @@ internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
     public async Task<ManagementResponse> DeleteAsync(string host, string user, string? exchange = null)
     {
         Users.RequireChange(user);
-        var present = Find(user).Where(entry => entry.Key.VirtualHost == host).ToList();
+        var present = FindIn(host, user);
         if (present is [])
             return ManagementResponse.Missing;
         if (!isForTopics)
@@ -112,6 +115,8 @@ internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
 
     private IEnumerable<CatalogEntry> Find(string? user) =>
         user is null ? call.Catalog.All(Kind) : call.Catalog.Current.EntriesOf(user).Where(entry => entry.Key.Kind == Kind);
+
+    private List<CatalogEntry> FindIn(string host, string user) => Find(user).Where(entry => entry.Key.VirtualHost == host).ToList();
 
     private CatalogKey KeyOf(string host, string user, JsonInput json) => new(Kind, user, host, isForTopics ? json.Name("exchange") : "");
 
