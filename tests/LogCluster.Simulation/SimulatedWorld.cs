@@ -80,12 +80,6 @@ public sealed class SimulatedWorld
     /// </summary>
     public bool ChecksReloads { get; init; } = true;
 
-    /// <summary>
-    /// True while the running code holds a lock that forbids <see cref="Interleave"/>. On one thread, a lock does not stop the code that
-    /// overtakes.
-    /// </summary>
-    public Func<bool>? HoldsLock { get; set; }
-
     /// <summary>Called after an event, unless other code is in the middle of a change. It must leave the world as it is.</summary>
     public Action? Settled { get; set; }
 
@@ -159,10 +153,11 @@ public sealed class SimulatedWorld
     }
 
     /// <summary>
-    /// Simulates another thread of the node that overtakes the running one: the next events of the same context run now. Call it where the
-    /// running code holds no lock. Code never overtakes itself, because it is not waiting yet.
+    /// Simulates another thread of the node that overtakes the running one: the next events of the same context run now. Code never
+    /// overtakes itself, because it is not waiting yet.
     /// </summary>
-    public void Interleave(SimulatedContext context)
+    /// <param name="holdsLock">Prevents overtaking. Locks are reentrant, so on one thread they would not block the other code.</param>
+    public void Interleave(SimulatedContext context, Func<bool> holdsLock)
     {
         if (
             _interleaveDepth >= InterleaveDepthMax
@@ -173,7 +168,7 @@ public sealed class SimulatedWorld
             || next.Context != context
             || !next.IsPending
             || key.AtTicks > Now.Ticks
-            || HoldsLock?.Invoke() == true
+            || holdsLock()
         )
             return;
         _events.Dequeue();

@@ -19,7 +19,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
     {
         var excluded = Enum.GetValues<ClusterFault>()
             .Where(fault => fault == ClusterFault.ClockJump ? !clocksJump : weather == AmqpWeather.Calm);
-        var workload = MessageScenario.Create(
+        return MessageScenario.Create(
             world,
             probe,
             [ForeignTopic],
@@ -30,9 +30,6 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
             ("log.roll.ms", trims ? "300" : "604800000"),
             ("log.flush.interval.messages", weather == AmqpWeather.Unflushed ? $"{long.MaxValue}" : "1")
         );
-        // A queue reads the log under the lock of its share partition, whose loop would overtake it there.
-        world.HoldsLock = () => workload.Cluster.Ids.Any(id => workload.Cluster[id].HoldsLockOfQueue);
-        return workload;
     }
 
     protected sealed override async Task RunAsync()

@@ -62,7 +62,7 @@ public static class BackupScenario
     /// </summary>
     private static ClusterWorkload ClusterIn(SimulatedWorld world, BackupFailpoints failpoints)
     {
-        var workload = MessageScenario.Create(
+        return MessageScenario.Create(
             world,
             new() { Backup = failpoints },
             topics: [],
@@ -76,8 +76,6 @@ public static class BackupScenario
             ("logcluster.backup.lag.ms", "3000"),
             ("logcluster.backup.retention.ms", "6000")
         );
-        world.HoldsLock = () => workload.Cluster.Ids.Any(id => workload.Cluster[id].HoldsLockOfQueue);
-        return workload;
     }
 
     private static void BackUp(ClusterWorkload workload, BackupLedger ledger)

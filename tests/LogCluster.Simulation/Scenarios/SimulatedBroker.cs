@@ -102,8 +102,6 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     public IEnumerable<PartitionLog> Logs => _node?.Replicas?.Partitions.All.Select(partition => partition.Log) ?? [];
 
-    public bool HoldsLockOfQueue => _node?.Replicas?.Queues.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
-
     public bool IsActiveController => IsUp && _node!.IsActiveController;
 
     /// <summary>True if a disk fault since the last start excuses a node that fails or does not start.</summary>
@@ -177,7 +175,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     private ReplicationContext Interleave(ReplicationContext context, SimulatedContext life) =>
         context with
         {
-            Interleave = () => world.Interleave(life),
+            Interleave = () => world.Interleave(life, HoldsQueueLock),
             InterleaveChange = !InterruptsChanges
                 ? null
                 : partition =>
@@ -186,6 +184,9 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
                     world.Interrupt(Machine, $"a change of {partition.TopicPartition}", () => _isUp && !_mayRepair);
                 },
         };
+
+    /// <summary>A queue reads the log under the lock of its share partition.</summary>
+    private bool HoldsQueueLock() => _node?.Replicas?.Queues.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
 
     /// <summary>
     /// From now on the node appends and serves records while it flushes the journal or a compacted segment. A stop, a failure or a
