@@ -20,6 +20,9 @@ public sealed class ClusterMetricsTests
         return cluster;
     }
 
+    private static Task RefreshAsync(TestCluster cluster, params int[] nodes) =>
+        Task.WhenAll(nodes.Select(id => cluster.Machine(id).Run(cluster.Node(id).RefreshMetricsAsync)));
+
     private static long Sum(TestCluster cluster, string name, string label, params int[] nodes) =>
         nodes.Sum(id => cluster.Meters[id].Read(name, label));
 
@@ -27,7 +30,11 @@ public sealed class ClusterMetricsTests
     public void A_dead_broker_shows_until_it_is_back_in_sync()
     {
         using var cluster = Start();
-        cluster.Run(async () => await cluster.CreateReplicatedAsync("t", Partitions, ("min.insync.replicas", "3")));
+        cluster.Run(async () =>
+        {
+            await cluster.CreateReplicatedAsync("t", Partitions, ("min.insync.replicas", "3"));
+            await RefreshAsync(cluster, 1, 2, 3);
+        });
         Assert.Equal(0, Sum(cluster, "logcluster.partitions.under_replicated", "", 1, 2, 3));
         Assert.Equal(1, Sum(cluster, "logcluster.controller.active", "", 1, 2, 3));
         var led = cluster.Meters[3].Read("logcluster.partitions.leading");
@@ -46,6 +53,7 @@ public sealed class ClusterMetricsTests
             );
             Assert.All(described.Topics[0].Partitions, partition => Assert.Equal([3], partition.OfflineReplicas));
             await cluster.Delay(TimeSpan.FromSeconds(1));
+            await RefreshAsync(cluster, 1, 2);
         });
         Assert.Equal(Partitions, Sum(cluster, "logcluster.partitions.under_replicated", "", 1, 2));
         Assert.Equal(Partitions, Sum(cluster, "logcluster.partitions.under_min_isr", "", 1, 2));
@@ -61,6 +69,7 @@ public sealed class ClusterMetricsTests
                 await cluster.UntilInSyncAsync(1, "t", 3, index);
             await cluster.Delay(TimeSpan.FromSeconds(1));
             Assert.Empty((await cluster.DescribeAsync(1, "t")).OfflineReplicas);
+            await RefreshAsync(cluster, 1, 2, 3);
         });
         Assert.Equal(0, Sum(cluster, "logcluster.partitions.under_replicated", "", 1, 2, 3));
         Assert.Equal(0, cluster.Meters[2].Read("logcluster.brokers", "fenced"));
@@ -108,7 +117,7 @@ public sealed class ClusterMetricsTests
             await coordinator.CommitAsync("g", "t", [.. Enumerable.Range(0, Partitions).Select(index => (index, 1L))]);
             // Clients may commit any offset, and the sum must not overflow.
             await coordinator.CommitAsync("h", "t", (0, long.MaxValue), (1, long.MaxValue));
-            await Task.WhenAll(Enumerable.Range(1, 3).Select(id => cluster.Machine(id).Run(cluster.Node(id).RefreshMetricsAsync)));
+            await RefreshAsync(cluster, 1, 2, 3);
         });
         Assert.Equal(lag * Partitions, Sum(cluster, "logcluster.group.lag.records", "g", 1, 2, 3));
         Assert.Equal(Partitions, Sum(cluster, "logcluster.group.committed.offset", "g", 1, 2, 3));
@@ -136,6 +145,22 @@ public sealed class ClusterMetricsTests
     }
 
     [Fact]
+    public void An_under_replicated_partition_at_its_minimum_ISR_is_not_under_min_ISR()
+    {
+        using var cluster = Start();
+        cluster.Run(async () => await cluster.CreateReplicatedAsync("t", 1, ("min.insync.replicas", "2")));
+        cluster.Kill(3);
+        cluster.Run(async () =>
+        {
+            await cluster.UntilInSyncAsync(1, "t", 2);
+            await cluster.Delay(TimeSpan.FromSeconds(1));
+            await RefreshAsync(cluster, 1, 2);
+        });
+        Assert.Equal(1, Sum(cluster, "logcluster.partitions.under_replicated", "", 1, 2));
+        Assert.Equal(0, Sum(cluster, "logcluster.partitions.under_min_isr", "", 1, 2));
+    }
+
+    [Fact]
     public void A_rebalance_counts_with_its_reason()
     {
         using var cluster = Start();
@@ -148,7 +173,7 @@ public sealed class ClusterMetricsTests
             var named = await coordinator.CallAsync(Join("g"), JoinVersion);
             var joined = await coordinator.CallAsync(Join("g", named.MemberId), JoinVersion);
             await coordinator.CallAsync(Sync("g", joined, SyncVersion, (joined.MemberId, "all")), SyncVersion);
-            await Task.WhenAll(Enumerable.Range(1, 3).Select(id => cluster.Machine(id).Run(cluster.Node(id).RefreshMetricsAsync)));
+            await RefreshAsync(cluster, 1, 2, 3);
         });
         Assert.Equal(1, Sum(cluster, "logcluster.group.rebalances", "MemberJoined", 1, 2, 3));
         Assert.Equal(1, Sum(cluster, "logcluster.group.rebalance.duration", "", 1, 2, 3));

@@ -101,6 +101,25 @@ public sealed class DamagedSegmentTests
     }
 
     [Fact]
+    public void Metrics_report_the_size_of_a_log_and_its_first_damaged_offset()
+    {
+        const string Third = "/data/t-0/00000000000000000002.log";
+        using var meters = new NodeMeters();
+        using var broker = new TestBroker(meters, Scrubbing);
+        broker.Run(async connection =>
+        {
+            await connection.CreateTopicAsync("t", 1, ("segment.ms", "1000"));
+            await FillAsync(connection);
+            broker.Machine.Disk.CorruptByte(Third, broker.Machine.Disk.Stat(Third).LengthBytes - 1);
+            await broker.Delay(TimeSpan.FromSeconds(3));
+            await broker.Machine.Run(broker.Node.RefreshMetricsAsync);
+        });
+        Assert.Equal(2, meters.Read("logcluster.log.damaged.offset", "t-0"));
+        Assert.Equal(Segments * broker.Machine.Disk.Stat(First).LengthBytes, meters.Read("logcluster.log.size", "t"));
+        broker.Failures.Clear();
+    }
+
+    [Fact]
     public void A_metric_counts_the_logs_that_a_start_truncated_before_damage()
     {
         using var meters = new NodeMeters();
@@ -113,6 +132,7 @@ public sealed class DamagedSegmentTests
         broker.Kill();
         broker.Machine.Disk.CorruptByte(First, 65);
         broker.Start();
+        broker.Run(_ => broker.Machine.Run(broker.Node.RefreshMetricsAsync));
         Assert.Equal(1, meters.Read("logcluster.partitions.truncated"));
     }
 

@@ -84,9 +84,6 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
 
     public int Count => _byName.Count;
 
-    /// <summary>The partitions in no order, for counts and sums: sorting 10,000 of them takes milliseconds.</summary>
-    public IEnumerable<Partition> Unordered => _byName.Select(entry => entry.Value);
-
     public Partition? Find(Uuid topicId, int partition) => _byId.TryGetValue((topicId, partition), out var found) ? found : null;
 
     public Partition? Find(string topic, int partition) =>

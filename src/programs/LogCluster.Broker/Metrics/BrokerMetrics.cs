@@ -31,6 +31,7 @@ public sealed class BrokerMetrics
     private readonly Counter<long> _rebalances;
     private readonly Histogram<double> _rebalanceDuration;
     private readonly Counter<long> _endedTransactions;
+    private volatile PartitionMetrics? _partitions;
     private volatile GroupMetrics? _groups;
     private volatile TransactionMetrics? _transactions;
 
@@ -92,8 +93,7 @@ public sealed class BrokerMetrics
     /// <summary>Adds the gauges for partitions, connections and budgets, which are measured at each collection.</summary>
     internal void Observe(PartitionTable partitions, ConnectionServer connections, IEnumerable<MemoryBudget> budgets)
     {
-        PartitionMetrics.Observe(_meter, partitions, _topics);
-        Cluster.Observe(partitions);
+        _partitions = new PartitionMetrics(_meter, partitions, _topics);
         _meter.CreateObservableGauge("logcluster.connections", () => connections.ConnectionCount, description: "Open client connections.");
         MemoryBudget[] all = [.. budgets];
         _meter.CreateObservableGauge(
@@ -159,9 +159,10 @@ public sealed class BrokerMetrics
 
     internal void Observe(GroupReports groups, int groupsMax) => _groups = new GroupMetrics(_meter, groups, groupsMax);
 
-    /// <summary>Updates what cannot be read from any thread. Call it before the instruments are read.</summary>
+    /// <summary>Measures the partitions, groups and transactions. Call it before the instruments are read.</summary>
     internal async Task RefreshAsync()
     {
+        _partitions?.Refresh();
         if (_groups is { } groups)
             await groups.RefreshAsync();
         if (_transactions is { } transactions)
@@ -170,66 +171,6 @@ public sealed class BrokerMetrics
 
     private static Measurement<long> Of(MemoryBudget budget, long value) =>
         new(value, new KeyValuePair<string, object?>("budget", budget.Name));
-}
-
-/// <summary>The partitions of this node, counted at each collection.</summary>
-internal static class PartitionMetrics
-{
-    private const int DamagedLogsMax = 100;
-
-    public static void Observe(Meter meter, PartitionTable partitions, TopicLabels topics)
-    {
-        meter.CreateObservableGauge("logcluster.partitions", () => partitions.Count, null, "Partitions with a replica on this node.");
-        meter.CreateObservableGauge(
-            "logcluster.partitions.leading",
-            () => partitions.Unordered.Count(partition => partition.IsLeader),
-            null,
-            "Partitions that this node leads."
-        );
-        meter.CreateObservableGauge(
-            "logcluster.partitions.failed",
-            () => partitions.Unordered.Count(partition => partition.Log.IsFailed),
-            null,
-            "Partitions whose log accepts no more records."
-        );
-        meter.CreateObservableGauge(
-            "logcluster.partitions.truncated",
-            () => partitions.Unordered.Count(partition => partition.Log.RecoveryReport.DamagedFiles.Count > 0),
-            null,
-            "Partitions that recovery truncated at a damaged batch during the last start. "
-                + "The records behind it are in files named *.damaged, and in other replicas if there are any."
-        );
-        meter.CreateObservableGauge(
-            "logcluster.log.damaged.offset",
-            () => Damage(partitions),
-            null,
-            "The first damaged offset of a log, until it is repaired. At most 100 logs have a series."
-        );
-        meter.CreateObservableGauge(
-            "logcluster.log.size",
-            () => Sizes(partitions, topics),
-            "By",
-            "Bytes of the segments of a topic's logs."
-        );
-    }
-
-    private static IEnumerable<Measurement<long>> Damage(PartitionTable partitions) =>
-        from partition in partitions.Unordered.Where(partition => partition.Faults.Damage is not null).Take(DamagedLogsMax)
-        let damage = partition.Faults.Damage
-        where damage is not null
-        select new Measurement<long>(damage.Offset, new("partition", partition.TopicPartition.ToString()), new("file", damage.File));
-
-    private static IEnumerable<Measurement<long>> Sizes(PartitionTable partitions, TopicLabels topics)
-    {
-        var byTopic = new Dictionary<string, long>(StringComparer.Ordinal);
-        foreach (var partition in partitions.Unordered)
-            byTopic[partition.TopicPartition.Topic] = byTopic.GetValueOrDefault(partition.TopicPartition.Topic) + partition.Log.SizeBytes;
-        var sizes = new Dictionary<string, long>(StringComparer.Ordinal);
-        // Sorted, so that the same topics get labels after each start.
-        foreach (var (topic, bytes) in byTopic.OrderBy(size => size.Key, StringComparer.Ordinal))
-            sizes[topics.Of(topic)] = sizes.GetValueOrDefault(topics.Of(topic)) + bytes;
-        return sizes.Select(size => new Measurement<long>(size.Value, new KeyValuePair<string, object?>("topic", size.Key)));
-    }
 }
 
 /// <summary>

@@ -2,7 +2,6 @@ using System.Diagnostics.Metrics;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
-using LogCluster.Node.Partitions;
 using LogCluster.Replication.Quorum;
 using LogCluster.Storage.Directories;
 
@@ -68,33 +67,6 @@ internal sealed class ClusterMetrics
         );
         Gauge("logcluster.directories.offline", "Log directories that have failed.", () =>
             [new(directories.Unopened.Count + directories.All.Count(directory => directory.IsOffline))]
-        );
-    }
-
-    public void Observe(PartitionTable partitions)
-    {
-        Gauge("logcluster.partitions.under_replicated", "Under-replicated partitions that this node leads.", () =>
-            [
-                new(
-                    partitions.Unordered.Count(partition =>
-                        partition.IsLeader && partition.Leadership.InSyncReplicas.Length < partition.Leadership.Replicas.Length
-                    )
-                ),
-            ]
-        );
-        Gauge(
-            "logcluster.partitions.under_min_isr",
-            "Partitions led here that reject producers with acks=all, because too few replicas are in sync.",
-            () =>
-                [
-                    new(
-                        partitions.Unordered.Count(partition =>
-                            partition.IsLeader
-                            && partition.Leadership.InSyncReplicas.Length
-                                < Math.Min(partition.Settings.MinInSyncReplicas, partition.Leadership.Replicas.Length)
-                        )
-                    ),
-                ]
         );
     }
 
