@@ -71,6 +71,29 @@ public sealed class OtlpTests
         await receiver.NextAsync(request => request.Metric("lag")?.All(OtlpRequest.Gauge, 1).Count == 1);
     }
 
+    [Fact]
+    public async Task The_last_export_contains_refreshed_values_even_if_the_refresh_never_completes()
+    {
+        await using var receiver = new OtlpReceiver(_port, isGrpc: false);
+        await receiver.StartAsync();
+        using var meters = new MetricsCollector();
+        var leading = 3L;
+        meters.Create(BrokerMetrics.MeterName).CreateObservableGauge("leading", () => leading);
+        var config = NodeConfig.Of((OtlpExporter.EndpointKey, $"http://127.0.0.1:{_port}"), ("logcluster.otlp.interval.ms", "3600000"));
+
+        await new OtlpExporter(meters, RefreshAsync, config, NullLogger.Instance).DisposeAsync();
+
+        var sent = await receiver.NextAsync(request => request.Metric("leading") is not null);
+        var (points, asInteger) = (1, 6);
+        Assert.Equal(1, sent.Metric("leading")!.One(OtlpRequest.Gauge, points, asInteger).Number);
+
+        Task RefreshAsync()
+        {
+            leading = 1;
+            return new TaskCompletionSource().Task;
+        }
+    }
+
     /// <summary>Only the program that is not native maps a file for each library.</summary>
     [Fact]
     public async Task Without_an_endpoint_the_library_is_not_loaded()

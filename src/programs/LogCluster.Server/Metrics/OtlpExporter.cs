@@ -28,6 +28,9 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     /// <summary>A receiver that hangs must not delay the end of the process.</summary>
     private static readonly TimeSpan LastExportMax = TimeSpan.FromSeconds(1);
 
+    /// <summary>The coordinators of a stopped node may never respond, and must not prevent the last export.</summary>
+    private static readonly TimeSpan LastRefreshMax = TimeSpan.FromMilliseconds(100);
+
     private readonly string _endpoint;
     private readonly ILogger _logger;
     private readonly MeterProvider _provider;
@@ -38,7 +41,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     /// Starts to send. Throws <see cref="BrokerConfigurationException"/> if the endpoint or an environment variable is wrong.
     /// </summary>
     /// <param name="meters">Only the instruments of its meters are sent.</param>
-    /// <param name="refresh">Updates the values that only their owners may read.</param>
+    /// <param name="refresh">Updates the gauges that report a snapshot. It is called before each export.</param>
     public OtlpExporter(IMeterFactory meters, Func<Task> refresh, NodeConfig config, ILogger logger)
     {
         var options = OptionsOf(config);
@@ -115,6 +118,9 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
                 LogMetricsSent(_endpoint);
             wasFailing = fault is not null;
         }
+
+        // Disposing the provider exports once more.
+        await refresh().WaitAsync(LastRefreshMax).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Returns the reason of a failure, or null.</summary>
