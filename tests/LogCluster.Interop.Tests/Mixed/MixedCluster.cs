@@ -3,6 +3,7 @@ using System.Text.Json;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using LogCluster.Interop.Nodes;
+using LogCluster.Records;
 
 namespace LogCluster.Interop.Mixed;
 
@@ -170,6 +171,18 @@ internal sealed class MixedCluster : IAsyncDisposable
                 .Order(StringComparer.Ordinal)
                 .SelectMany(File.ReadAllBytes),
         ];
+
+    /// <summary>The producer epoch of a committed record, from the longest replica. All replicas must be in sync.</summary>
+    public static short ProducerEpochAt(IEnumerable<MixedNode> nodes, int partition, long offset)
+    {
+        foreach (var batch in new RecordBatchEnumerator(nodes.Select(node => LogOf(node, partition)).MaxBy(log => log.Length)))
+        {
+            if (offset < batch.Header.NextOffset)
+                return batch.Header.ProducerEpoch;
+        }
+
+        throw new InvalidDataException($"No replica of {Topic}-{partition} contains offset {offset}.");
+    }
 
     public long EndOffset() => EndOffsetOf(Bootstrap);
 

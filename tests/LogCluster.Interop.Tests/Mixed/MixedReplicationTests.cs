@@ -17,6 +17,7 @@ public sealed class MixedReplicationTests
 
         await application.CompleteAsync();
         Assert.Equal(application.Read, cluster.EndOffset());
+        Assert.Equal(0, MixedCluster.ProducerEpochAt(cluster.Nodes, partition: 0, offset: 0));
         foreach (var node in cluster.Nodes)
             await node.StopAsync();
         for (var partition = 0; partition < MixedCluster.Partitions; partition++)

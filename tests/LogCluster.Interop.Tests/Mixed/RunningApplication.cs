@@ -20,13 +20,7 @@ internal sealed class RunningApplication : IAsyncDisposable
 
     /// <summary>For each group, the offsets at which it has read each record.</summary>
     private readonly Dictionary<GroupProtocol, Dictionary<int, List<long>>> _groups;
-    private readonly HashSet<int> _unacknowledged = [];
-
-    /// <summary>The records that were unacknowledged when a Kafka node caused an epoch bump. Only these may be duplicated.</summary>
-    private readonly HashSet<int> _duplicable = [];
-
-    /// <summary>The errors after which the producer bumped its epoch, and could therefore write records again.</summary>
-    private readonly List<string> _epochBumps = [];
+    private readonly DuplicateChecker _duplicates;
     private readonly string _bootstrap;
     private readonly Task _producing;
     private readonly Task _consuming;
@@ -36,6 +30,7 @@ internal sealed class RunningApplication : IAsyncDisposable
     public RunningApplication(string bootstrap, params GroupProtocol[] protocols)
     {
         _bootstrap = bootstrap;
+        _duplicates = new(ProgramOf);
         _producing = Task.Run(() => ProduceAsync(bootstrap));
         _groups = protocols
             .DefaultIfEmpty(GroupProtocol.Classic)
@@ -53,7 +48,7 @@ internal sealed class RunningApplication : IAsyncDisposable
 
     private async Task ProduceAsync(string bootstrap)
     {
-        using var producer = StockClient.Producer(bootstrap, idempotent: true, onIdempotenceLog: NoteEpochBump);
+        using var producer = StockClient.Producer(bootstrap, idempotent: true, onIdempotenceLog: _duplicates.OnLog);
         var pending = new List<Task>();
         while (!_stopProducing.IsCancellationRequested)
         {
@@ -72,14 +67,12 @@ internal sealed class RunningApplication : IAsyncDisposable
 
     private async Task SendAsync(IProducer<string?, string> producer, int number)
     {
-        lock (_lock)
-            _unacknowledged.Add(number);
+        _duplicates.OnSent(number);
         try
         {
             var value = number.ToString(CultureInfo.InvariantCulture);
             await producer.ProduceAsync(new TopicPartition(MixedCluster.Topic, number % MixedCluster.Partitions), new() { Value = value });
-            lock (_lock)
-                _unacknowledged.Remove(number);
+            _duplicates.OnAcknowledged(number);
         }
         catch (KafkaException e)
         {
@@ -128,25 +121,14 @@ internal sealed class RunningApplication : IAsyncDisposable
             Note($"consumer: {error}");
     }
 
-    /// <summary>
-    /// A Kafka node that becomes the leader between two pipelined batches rejects the first batch, and reports a sequence gap for the
-    /// second. librdkafka then bumps its epoch and resends all unacknowledged records, including those that the previous leader appended.
-    /// </summary>
-    private void NoteEpochBump(LogMessage line)
-    {
-        if (line.Facility is not ("ERRSEQ" or "UNKPID"))
-            return;
+    private NodeProgram ProgramOf(string nodeId) =>
+        MixedNodes.FirstOrDefault(node => $"{node.Id}" == nodeId)?.Program ?? NodeProgram.LogCluster;
 
-        // Each line starts with the broker thread, as in [thrd:127.0.0.1:9092/1].
-        var thread = line.Message[..line.Message.IndexOf(']')];
-        var program = MixedNodes.FirstOrDefault(node => thread.EndsWith($"/{node.Id}", StringComparison.Ordinal))?.Program;
-        lock (_lock)
-        {
-            _epochBumps.Add($"{program ?? NodeProgram.LogCluster} at record {Sent}: {line.Message}");
-            if (program == NodeProgram.Kafka && line.Facility == "ERRSEQ")
-                _duplicable.UnionWith(_unacknowledged);
-        }
-    }
+    private bool IsCausedByKafka(int number, List<long> offsets) =>
+        _duplicates.IsCausedByKafka(
+            number,
+            offsets.Select(offset => MixedCluster.ProducerEpochAt(MixedNodes, number % MixedCluster.Partitions, offset))
+        );
 
     private void Note(string error)
     {
@@ -178,7 +160,8 @@ internal sealed class RunningApplication : IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops the producer, lets the consumer read the rest, and checks that there was no error, no lost record and no duplicate.
+    /// Stops the producer, lets the consumer read the rest, and checks that there was no error, no lost record, and no duplicate
+    /// except those that <see cref="DuplicateChecker"/> attributes to Kafka.
     /// </summary>
     public async Task CompleteAsync()
     {
@@ -193,13 +176,13 @@ internal sealed class RunningApplication : IAsyncDisposable
         foreach (var (protocol, seen) in _groups)
         {
             Assert.Empty(Enumerable.Range(0, Sent).Where(number => !seen.ContainsKey(number)).Take(10));
-            var repeated = seen.Where(entry => entry.Value.Count > 1 && !_duplicable.Contains(entry.Key))
+            var repeated = seen.Where(entry => entry.Value.Count > 1 && !IsCausedByKafka(entry.Key, entry.Value))
                 .Select(entry => $"{entry.Key} at offsets {string.Join(" and ", entry.Value)}")
                 .ToList();
             Assert.True(
                 repeated.Count == 0,
                 $"The {protocol} group read {repeated.Count} of {Sent} records repeatedly: {string.Join(", ", repeated.Take(10))}. "
-                    + $"The producer bumped its epoch for these errors: {string.Join("; ", _epochBumps)}."
+                    + $"The producer bumped its epoch for these errors: {_duplicates.EpochBumps}."
             );
         }
     }
