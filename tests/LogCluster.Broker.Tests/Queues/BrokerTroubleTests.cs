@@ -95,6 +95,25 @@ public sealed class BrokerTroubleTests : IDisposable
         Assert.Single(_node.Broker.Log, entry => entry.EventId == EventIds.QueueTruncated);
     }
 
+    /// <summary>The simulator cannot produce this interleaving, because it runs no other event under a queue lock.</summary>
+    [Theory]
+    [InlineData(2, "c#1 d#1")]
+    [InlineData(3, "d#1")]
+    public void A_scan_that_is_overtaken_by_record_deletion_skips_only_the_deleted_jobs(int deleted, string delivered)
+    {
+        var worker = new Worker(_node);
+        Assert.Empty(worker.Fetch());
+        var replicas = _node.Broker.Node.Replicas!;
+        _node.Broker.Interleave = () =>
+        {
+            if (replicas.Queues.Parts.Partitions.All.Exists(queue => queue.IsLockHeld))
+                replicas.Partitions.Find(Worker.Topic, 0)!.DeleteBelow(deleted);
+        };
+        Put("a", "b", "c");
+        Put("d");
+        Assert.Equal(delivered, string.Join(' ', [.. worker.Fetch(), .. worker.Fetch()]));
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

@@ -61,6 +61,9 @@ internal sealed class TestBroker : IDisposable
     /// <summary>The lines that the node logged.</summary>
     public List<LogEntry> Log { get; } = [];
 
+    /// <summary>Runs just before each append and read, where another thread could overtake the running one.</summary>
+    public Action? Interleave { get; set; }
+
     public TimeProvider ClientTime => _client.Time;
 
     public void Start()
@@ -69,7 +72,11 @@ internal sealed class TestBroker : IDisposable
         {
             Limits = Limits,
             OpenS3 = _ => Bucket.Open(_machine),
-            Probe = new NodeProbe { Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}") },
+            Probe = new NodeProbe
+            {
+                Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}"),
+                Replication = context => context with { Interleave = () => Interleave?.Invoke() },
+            },
         };
         World.RunUntil(_machine.Run(() => Node.StartAsync("/")), Limit, "The start");
         _running = true;
