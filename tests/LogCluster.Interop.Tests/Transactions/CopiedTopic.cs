@@ -21,18 +21,30 @@ internal sealed class CopiedTopic : IAsyncDisposable
     /// <summary>Creates the topic and those of its copies, and starts the producer.</summary>
     public static async Task<CopiedTopic> StartAsync(string bootstrap, IEnumerable<string> copies)
     {
+        string[] topics = [Name, .. copies];
         using var admin = StockClient.Admin(bootstrap);
         await admin.CreateTopicsAsync(
-            copies
-                .Prepend(Name)
-                .Select(topic => new Confluent.Kafka.Admin.TopicSpecification
-                {
-                    Name = topic,
-                    NumPartitions = Partitions,
-                    ReplicationFactor = 3,
-                })
+            topics.Select(topic => new Confluent.Kafka.Admin.TopicSpecification
+            {
+                Name = topic,
+                NumPartitions = Partitions,
+                ReplicationFactor = 3,
+            })
         );
+        foreach (var topic in topics)
+            await WaitForLeadersAsync(bootstrap, topic);
         return new CopiedTopic(bootstrap);
+    }
+
+    /// <summary>A leader may learn of a new topic after the client does, and a librdkafka consumer does not retry that error.</summary>
+    private static async Task WaitForLeadersAsync(string bootstrap, string topic)
+    {
+        using var consumer = StockClient.Consumer(bootstrap, topic);
+        foreach (var partition in Enumerable.Range(0, Partitions).Select(index => new TopicPartition(topic, index)))
+            await Wait.RetryAsync(
+                () => Task.Run(() => consumer.QueryWatermarkOffsets(partition, Wait.DefaultTimeout)),
+                e => e is KafkaException
+            );
     }
 
     private async Task SendAsync(string bootstrap)
