@@ -15,7 +15,7 @@ namespace LogCluster.Interop.Mixed;
 /// <item>Each copy has a different producer epoch.</item>
 /// </list>
 /// </remarks>
-/// <param name="programOf">Returns the program that currently runs on the node with the given id.</param>
+/// <param name="programOf">Returns whether the node with the given id currently runs Kafka or LogCluster.</param>
 internal sealed class DuplicateChecker(Func<string, NodeProgram> programOf)
 {
     private readonly Lock _lock = new();
@@ -63,6 +63,7 @@ internal sealed class DuplicateChecker(Func<string, NodeProgram> programOf)
         }
     }
 
+    /// <summary>Returns true if a duplicated record meets all three conditions.</summary>
     /// <param name="producerEpochs">The producer epoch of each copy. It is enumerated only if the first two conditions hold.</param>
     public bool IsCausedByKafka(int record, IEnumerable<short> producerEpochs)
     {

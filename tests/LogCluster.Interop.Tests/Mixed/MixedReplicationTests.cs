@@ -17,6 +17,7 @@ public sealed class MixedReplicationTests
 
         await application.CompleteAsync();
         Assert.Equal(application.Read, cluster.EndOffset());
+        // The duplicate check rarely needs this lookup, so exercise it on real logs here.
         Assert.Equal(0, MixedCluster.ProducerEpochAt(cluster.Nodes, partition: 0, offset: 0));
         foreach (var node in cluster.Nodes)
             await node.StopAsync();

@@ -94,6 +94,25 @@ public sealed class OtlpTests
         }
     }
 
+    [Fact]
+    [Trait("Category", "Slow")]
+    public async Task A_node_that_stops_before_its_first_interval_exports_its_partition_gauges()
+    {
+        await using var receiver = new OtlpReceiver(_port, isGrpc: false);
+        await receiver.StartAsync();
+        await using var broker = await BrokerProcess.StartAsync(
+            $"logcluster.otlp.endpoint=http://127.0.0.1:{_port}",
+            "logcluster.otlp.interval.ms=3600000"
+        );
+        await new Tool("bash", "-c", $"echo hello | kcat -b {broker.Bootstrap} -P -t sent").RunAsync();
+        Assert.Equal(0, (await broker.TerminateAsync()).ExitCode);
+
+        var sent = await receiver.NextAsync(_ => true);
+        var (points, asInteger) = (1, 6);
+        Assert.InRange(sent.Metric("logcluster.log.size")!.One(OtlpRequest.Gauge, points, asInteger).Number, 1, 1_000);
+        Assert.Equal(0, sent.Metric("logcluster.partitions.leading")!.One(OtlpRequest.Gauge, points, asInteger).Number);
+    }
+
     /// <summary>Only the program that is not native maps a file for each library.</summary>
     [Fact]
     public async Task Without_an_endpoint_the_library_is_not_loaded()
