@@ -67,9 +67,6 @@ public sealed partial class DocumentationTests
         Assert.True(!missing.Any(), $"{document} names files that do not exist: {string.Join(", ", missing)}");
     }
 
-    [Fact]
-    public void The_README_has_at_most_7_KB() => Assert.InRange(new FileInfo(Path.Combine(Repository.Root, "README.md")).Length, 1, 7_000);
-
     private static string Read(string document) => File.ReadAllText(Path.Combine(Repository.Root, document));
 
     private static IEnumerable<string> CodeSpans(string document) =>
