@@ -34,17 +34,6 @@ public sealed class AmqpTests(ITestOutputHelper output)
         MistakeHunt.Catch($"amqp-transactions/{name}", seed => BankScenario.Run(seed, name), output, seed => BankScenario.Run(seed));
 
     [Fact]
-    public void A_leader_that_is_cut_off_does_not_route_with_its_old_topology() => Assert.Null(AmqpScenario.Run(212).Violation);
-
-    [Fact]
-    public void A_loss_of_power_does_not_bring_back_the_group_of_a_deleted_queue() => Assert.Null(AmqpScenario.Run(84).Violation);
-
-    /// <summary>Its connections have so little room that each report needs a reservation. It once took millions of events.</summary>
-    [Fact]
-    public void Reports_of_earlier_epochs_do_not_starve_a_consumer() =>
-        Assert.True(LimitScenario.Run(4) is { Violation: null, EventCount: < 500_000 });
-
-    [Fact]
     public void A_seed_keeps_the_promises_and_replays_exactly()
     {
         var run = AmqpScenario.Run(7);

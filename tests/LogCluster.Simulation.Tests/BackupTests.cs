@@ -10,9 +10,6 @@ public sealed class BackupTests(ITestOutputHelper output)
     public static TheoryData<string> Mistakes => [.. BackupScenario.Mistakes];
 
     [Fact]
-    public void A_coordinator_that_wakes_after_its_successor_begins_a_new_epoch() => Assert.Null(BackupScenario.Run(32).Violation);
-
-    [Fact]
     public void A_destroyed_cluster_comes_back_with_all_that_it_had_acknowledged_before_its_point()
     {
         var runs = Enumerable.Range(1, Seeds).AsParallel().Select(seed => BackupScenario.Run(seed)).ToList();

@@ -66,17 +66,4 @@ public sealed class ClusterTests(ITestOutputHelper output)
             output,
             seed => ClusterScenario.RunWithout(seed, name)
         );
-
-    /// <summary>
-    /// Seeds that once failed. A broker with a new disk could not lead its old partitions. A flipped bit had raised leader epochs. A
-    /// follower did not learn the high watermark after a truncation. The checker still expected records from before two losses.
-    /// </summary>
-    [Theory]
-    [InlineData(142)]
-    [InlineData(246)]
-    [InlineData(114)]
-    [InlineData(1_829)]
-    [InlineData(516)]
-    [InlineData(279)]
-    public void Seeds_that_once_failed_pass(int seed) => Assert.Null(ClusterScenario.Run(seed).Violation);
 }

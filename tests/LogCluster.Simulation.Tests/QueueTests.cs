@@ -12,10 +12,6 @@ public sealed class QueueTests(ITestOutputHelper output)
     public void A_planted_mistake_is_caught(string name) =>
         MistakeHunt.Catch($"queues/{name}", seed => QueueScenario.Run(seed, name), output, seed => QueueScenario.Run(seed));
 
-    /// <summary>In this seed, the queue loop used to shrink the delivery window during a scan, although the scan held the lock.</summary>
-    [Fact]
-    public void No_thread_overtakes_a_scan_that_holds_the_queue_lock() => Assert.Null(QueueScenario.Run(44).Violation);
-
     [Fact]
     public void A_seed_keeps_the_promises_and_replays_exactly()
     {

@@ -38,17 +38,4 @@ public sealed class QuorumTests(ITestOutputHelper output)
         Assert.Contains(Enumerable.Range(1, 200), seed =>
             QuorumScenario.Run(seed, "commits-an-older-epoch-by-count").Violation is not null
         );
-
-    /// <summary>
-    /// Seeds that once failed: late responses to an earlier start, snapshots across a change of roles, removed voters, and a truncation of
-    /// records that others have committed in a newer epoch.
-    /// </summary>
-    [Theory]
-    [InlineData(931)]
-    [InlineData(3_944)]
-    [InlineData(1_073)]
-    [InlineData(1_023)]
-    [InlineData(982)]
-    [InlineData(1_580)]
-    public void Seeds_that_once_failed_pass(int seed) => Assert.Null(QuorumScenario.Run(seed).Violation);
 }

@@ -10,10 +10,6 @@ public sealed class TieringTests(ITestOutputHelper output)
     public static TheoryData<string> Mistakes => [.. TieringScenario.Mistakes];
 
     [Fact]
-    public void A_topic_leaves_the_bucket_although_its_replicas_have_missed_its_deletion() =>
-        Assert.Null(TieringScenario.Run(50).Violation);
-
-    [Fact]
     public void Clients_notice_nothing_of_the_bucket_under_every_fault()
     {
         var runs = Enumerable.Range(1, Seeds).AsParallel().Select(seed => TieringScenario.Run(seed)).ToList();

@@ -63,6 +63,40 @@ public sealed class AmqpMemoryTests
         });
     }
 
+    /// <summary>The second message is in flight while the worker's node drops the first, and reserves memory for a new epoch.</summary>
+    [Fact]
+    public void A_report_of_an_earlier_epoch_does_not_use_up_a_workers_reservation()
+    {
+        using var cluster = AmqpNodes.Three(("default.replication.factor", "1"), ("min.insync.replicas", "1"));
+        cluster.RunAmqp(1, async admin =>
+        {
+            await admin.DeclareAsync("scans", new() { ["x-topic"] = "scans" });
+            var leader = cluster.Image.Topics["scans"].Partitions[0].Leader.Value;
+            var (publisher, worker) = (await cluster.OpenAmqpAsync(leader), await cluster.OpenAmqpAsync((leader % 3) + 1));
+            await worker.ConsumeAsync("scans", prefetch: 10);
+            await publisher.FillAsync("scans", "small");
+            await worker.NextAsync();
+            var budget = cluster.Node((leader % 3) + 1).Budgets!.AmqpDeliveries;
+            var allBytes = budget.LimitBytes + budget.OverdraftBytes;
+            budget.Charge(allBytes);
+            cluster.World.Links.Quality = new(DelayMsMin: 150, DelayMsMax: 150, LossPercent: 0);
+            var first = publisher.FillAsync("scans", Large);
+            await cluster.Delay(TimeSpan.FromMilliseconds(100));
+            var second = publisher.FillAsync("scans", Large);
+            while (budget.AwaitedBytes == 0)
+                await cluster.Delay(TimeSpan.FromMilliseconds(10));
+
+            var nextInLine = budget.AcquireAsync(allBytes).AsTask();
+            budget.Release(allBytes);
+            await cluster.Delay(TimeSpan.FromMilliseconds(200));
+
+            Assert.False(nextInLine.IsCompleted);
+            await Task.WhenAll(first, second, nextInLine);
+            budget.Release(allBytes);
+            Assert.Equal(Large.Length, (await worker.NextAsync()).Content!.Body.Length);
+        });
+    }
+
     [Theory]
     [InlineData(true)]
     [InlineData(false)]

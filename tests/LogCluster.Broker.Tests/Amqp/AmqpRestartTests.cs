@@ -39,6 +39,35 @@ public sealed class AmqpRestartTests
     }
 
     [Fact]
+    public void A_power_failure_does_not_revive_the_group_of_a_deleted_queue()
+    {
+        using var broker = AmqpNodes.One();
+        // Each power failure discards a random part of the unflushed data.
+        for (var failure = 0; failure < 5; failure++)
+        {
+            broker.RunAmqp(async channel =>
+            {
+                await channel.DeclareAsync("jobs");
+                Assert.Equal(1, await CountGroupsAsync());
+                await channel.CallAsync("queue.delete", "jobs");
+                Assert.Equal(0, await CountGroupsAsync());
+            });
+            broker.Kill(powerLoss: true);
+            broker.Start();
+            broker.Run(async () => Assert.Equal(0, await CountGroupsAsync()));
+        }
+
+        async Task<int> CountGroupsAsync()
+        {
+            await broker.Delay(TimeSpan.FromSeconds(3));
+            using var connection = await broker.ConnectAsync();
+            var listed = await connection.CallAsync(new ListGroupsRequest(), version: 5);
+            Assert.Equal(ErrorCode.None, listed.ErrorCode);
+            return listed.Groups.Count;
+        }
+    }
+
+    [Fact]
     public void A_new_leader_delivers_as_soon_as_all_channels_have_claimed_their_messages()
     {
         using var cluster = AmqpNodes.Three();

@@ -90,6 +90,35 @@ public sealed class BackupRoundTests
     }
 
     [Fact]
+    public void A_coordinator_that_is_fenced_and_returns_within_one_round_begins_a_new_epoch()
+    {
+        using var cluster = WithBackup(3, ("logcluster.backup.lag.ms", "4000"));
+        var resumed = new TaskCompletionSource();
+        var isSuspended = false;
+        cluster.Run(1, connection => connection.CreateTopicAsync(Name, partitions: 3));
+        cluster.RestartWith(new() { AfterEndMark = _ => isSuspended ? resumed.Task : Task.CompletedTask });
+        cluster.Run(async () =>
+        {
+            await cluster.BackUpAsync();
+            isSuspended = true;
+            await cluster.Delay(TimeSpan.FromSeconds(3));
+            var epoch = Points()[^1].Round.Epoch;
+            cluster.Machine(1).Pause(TimeSpan.FromSeconds(25));
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+            var successorEpoch = Points()[^1].Round.Epoch;
+            Assert.True(successorEpoch > epoch);
+
+            resumed.SetResult();
+            var timeMs = await cluster.BackUpAsync();
+
+            Assert.True(Points().Single(point => point.TimeMs == timeMs).Round.Epoch > successorEpoch);
+            Assert.Equal(Points().OrderBy(point => point.TimeMs), Points());
+        });
+
+        List<RestorePointName> Points() => cluster.KeysWith("/points/").ConvertAll(key => RestorePointName.Parse(Path.GetFileName(key))!);
+    }
+
+    [Fact]
     public void A_store_that_was_emptied_gets_all_records_again()
     {
         using var cluster = WithBackup(1);

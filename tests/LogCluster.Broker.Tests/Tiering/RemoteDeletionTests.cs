@@ -62,4 +62,33 @@ public sealed class RemoteDeletionTests
         cluster.Bucket.Faults = (_, _) => BucketFault.None;
         cluster.Run(() => cluster.UntilAsync(() => cluster.Bucket.Objects.Count == 0 && cluster.StoreProblemOf(1) == ""));
     }
+
+    [Fact]
+    public void A_topic_deletion_is_recorded_although_its_only_replica_and_the_leader_of_its_segment_metadata_hang()
+    {
+        using var cluster = new TestCluster(
+            ["broker", "broker", "broker", "controller"],
+            [.. Settings, ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"), ("default.replication.factor", "1")]
+        );
+        cluster.Run(1, async connection =>
+        {
+            await cluster.CreateTieredAsync();
+            await cluster.UntilAsync(() => cluster.Image.Topics.ContainsKey("__remote_log_metadata"));
+            var leader = cluster.Image.Topics["__remote_log_metadata"].Partitions[0].Leader.Value;
+            while (cluster.Leader() != leader)
+            {
+                await connection.DeleteTopicAsync(Name);
+                await cluster.CreateTieredAsync();
+            }
+
+            await cluster.FillAsync(0, 40);
+            await cluster.UntilAsync(() => cluster.LogOf(leader).LocalStartOffset == 36);
+            using var survivor = await cluster.ConnectAsync((leader % 3) + 1);
+
+            cluster.Machine(leader).Pause(TimeSpan.FromHours(1));
+            await survivor.DeleteTopicAsync(Name);
+
+            await cluster.UntilAsync(() => cluster.Bucket.Objects.Count == 0, seconds: 120);
+        });
+    }
 }
