@@ -323,10 +323,10 @@ public sealed class RabbitUserTests : IDisposable
 
     [Fact]
     [Trait("Category", "Long")]
-    public async Task Users_and_bindings_of_release_0_10_survive_an_upgrade_a_rollback_and_finalization()
+    public async Task Users_and_bindings_survive_an_upgrade_and_a_rollback()
     {
         await File.WriteAllTextAsync(_file, Definitions);
-        var old = await Upgrades.RollingUpgradeTests.OldNodeAsync("6bbfa199");
+        var old = await Upgrades.RollingUpgradeTests.OldNodeAsync();
         await using var node = await AmqpNodes.StartReleaseWithVariablesAsync(old, [.. App, $"RABBITMQ_LOAD_DEFINITIONS={_file}"]);
         using var api = new ApiClient(node.ApiPorts[0], "boss:first");
         List<string> users = [];
@@ -349,12 +349,6 @@ public sealed class RabbitUserTests : IDisposable
             await using var service = await ConnectAsync(node, $"{users[^1]}:p");
             await service.Channel.QueueBindAsync("orders", "amq.direct", users[^1]);
         }
-        Assert.Contains(
-            "user app loses access to virtual host 'shop'",
-            (await Logctl(node, "app:secret", "cluster finalize").TryAsync()).Errors
-        );
-
-        await Logctl(node, "app:secret", "cluster finalize --execute").RunAsync();
 
         Assert.DoesNotContain("User:", await Logctl(node, "app:secret", "acls list").OutputAsync());
         await api.ExpectAsync(204, "POST users/bulk-delete", new { users = users.Append("app") });

@@ -18,9 +18,9 @@ public sealed class FreedQueueTests
 
     [Fact]
     [Trait("Category", "Long")]
-    public async Task The_first_release_delivers_exactly_the_open_messages()
+    public async Task The_previous_release_delivers_exactly_the_open_messages()
     {
-        var old = await RollingUpgradeTests.OldNodeAsync(RollingUpgradeTests.OldestCommitWithAmqp);
+        var old = await RollingUpgradeTests.OldNodeAsync();
         var (node, uri) = await StartAsync();
         await using var owner = node;
         await FreeAsync(node, uri, "jobs");
@@ -39,8 +39,7 @@ public sealed class FreedQueueTests
             Assert.Equal(Open, found);
         }
 
-        // With priorities that release takes the gaps for losses, and warns.
-        Assert.DoesNotContain(node.Lines, line => IsTrouble(line) && !line.Contains("group urgent-queue lost", StringComparison.Ordinal));
+        Assert.DoesNotContain(node.Lines, IsTrouble);
     }
 
     [KafkaToolsFact]

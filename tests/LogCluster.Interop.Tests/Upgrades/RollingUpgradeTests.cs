@@ -15,13 +15,8 @@ namespace LogCluster.Interop.Upgrades;
 [Trait("Category", "Long")]
 public sealed class RollingUpgradeTests(ITestOutputHelper output)
 {
-    private const string OldestCommit = "83ea8892";
-
-    /// <summary>The oldest node has no AMQP.</summary>
-    internal const string OldestCommitWithAmqp = "3df3dd26";
-
-    /// <summary>Release 0.10.0, the first with backups and a schema registry.</summary>
-    private const string OldestCommitWithBackups = "6bbfa199";
+    /// <summary>Release 0.11.0, the oldest that can be upgraded.</summary>
+    private const string OldestCommit = "ae036795";
 
     private const string Backlog = "backlog";
     private const int BacklogStep = 100;
@@ -32,7 +27,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
     [Fact]
     public async Task Nothing_is_lost_or_doubled_in_a_rolling_upgrade_and_on_the_way_back()
     {
-        var old = await OldNodeAsync(OldestCommit);
+        var old = await OldNodeAsync();
         await using var cluster = await BrokerCluster.StartReleaseAsync(
             old,
             _ => [],
@@ -88,7 +83,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
     [Fact]
     public async Task No_AMQP_message_is_lost_or_comes_again_unflagged_in_a_rolling_upgrade_and_on_the_way_back()
     {
-        var old = await OldNodeAsync(OldestCommitWithAmqp);
+        var old = await OldNodeAsync();
         int[] ports = [.. Enumerable.Range(0, 4).Select(_ => Ports.Free())];
         await using var cluster = await BrokerCluster.StartReleaseAsync(
             old,
@@ -126,8 +121,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
             // The target stays stuck from the upgrade to the rollback, so each program finds the waiting letters of the other one.
             if (roll == 2)
             {
-                // If it only resumed, 0.9.0 could read the late frames of nodes that have restarted, and deliver to their dead channels.
-                await fourth.RestartAsync(killed: true);
+                fourth.Resume();
                 await load.WaitForTargetsAsync();
             }
 
@@ -146,7 +140,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
     [Fact]
     public async Task Queues_schemas_and_a_running_backup_survive_a_rolling_upgrade_a_rollback_and_finalizing()
     {
-        var old = await OldNodeAsync(OldestCommitWithBackups);
+        var old = await OldNodeAsync();
         int[] ports = [Ports.Free(), Ports.Free(), Ports.Free()];
         using var backups = new BackupLoad();
         await using var cluster = await BrokerCluster.StartReleaseAsync(
@@ -166,7 +160,7 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
         await RollAsync(old);
         await backups.CheckAsync(cluster);
         await RollAsync(Executables.Server, checksMixedCluster: false);
-        Assert.Matches(@"logcluster\.version\s+1\s+2", await QuorumText.Logctl(cluster, "cluster", "finalize", "--execute").OutputAsync());
+        await QuorumText.Logctl(cluster, "cluster", "finalize", "--execute").RunAsync();
         await backups.CheckAsync(cluster);
 
         await queues.DrainAsync();
@@ -191,9 +185,9 @@ public sealed class RollingUpgradeTests(ITestOutputHelper output)
         }
     }
 
-    internal static async Task<string> OldNodeAsync(string commit)
+    internal static async Task<string> OldNodeAsync()
     {
-        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node"), commit) { TimeLimit = 3 * Wait.LongTimeout };
+        var build = new Tool(Path.Combine(Repository.Root, "tests/setup/old-node"), OldestCommit) { TimeLimit = 3 * Wait.LongTimeout };
         return (await build.OutputAsync()).Trim();
     }
 
