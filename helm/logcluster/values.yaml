@@ -45,7 +45,7 @@ listeners:
   - {name: internal, port: 9092, type: internal}
 
 portForward:
-  # The port of each pod's loopback gateway, for kubectl port-forward. It uses the TLS and authentication of the first internal listener. It is disabled by 0, or by an image.tag of 0.9.
+  # The port of each pod's loopback gateway, for kubectl port-forward. It uses the TLS and authentication of the first internal listener. It is disabled by 0.
   port: 9192
 
 security:

@@ -128,9 +128,8 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{/* The gateway for kubectl port-forward, as JSON: a copy of the first internal listener, whose name is in "of". Empty if it is off. */}}
 {{- define "logcluster.portForward" -}}
 {{- $copy := dict -}}
-{{- $hasGateway := not (hasPrefix "0.9." (toString .Values.image.tag)) -}}
 {{- range .Values.listeners -}}
-{{- if and $hasGateway ($.Values.portForward).port (eq .type "internal") (not $copy) -}}
+{{- if and ($.Values.portForward).port (eq .type "internal") (not $copy) -}}
 {{- $copy = dict "name" "portforward" "of" .name "port" $.Values.portForward.port "tls" .tls "authentication" .authentication -}}
 {{- end -}}
 {{- end -}}

@@ -13,20 +13,19 @@ public sealed class DebianPackageTests : IDisposable
     private readonly TemporaryDirectory _root = new();
 
     [Theory]
-    [InlineData("700", "0.9.0", "700")]
-    [InlineData("750", "0.9.0", "750")]
-    [InlineData("755", "0.9.0", "700")]
-    [InlineData("755", "1.0.0", "755")]
-    public async Task The_data_directory_is_private_and_no_upgrade_opens_it(string mode, string formerVersion, string upgradedMode)
+    [InlineData("700")]
+    [InlineData("750")]
+    [InlineData("755")]
+    public async Task The_data_directory_is_private_and_no_upgrade_opens_it(string mode)
     {
         var script = $"""
             mkdir etc; echo "logcluster:x:$(id -u):$(id -g)::{Data}:" >etc/passwd
             export DPKG_ROOT="$PWD" DPKG_MAINTSCRIPT_PACKAGE=logcluster
             sh {Packaging}/debian/postinst configure ''; stat -c %a .{Data}
             chmod {mode} .{Data}
-            sh {Packaging}/debian/postinst configure {formerVersion}; stat -c %a .{Data}
+            sh {Packaging}/debian/postinst configure 0.11.0; stat -c %a .{Data}
             """;
-        Assert.Equal(["700", upgradedMode], (await new Logctl().In(_root.Path).RunInShellAsync(script)).Succeeded().Lines);
+        Assert.Equal(["700", mode], (await new Logctl().In(_root.Path).RunInShellAsync(script)).Succeeded().Lines);
         Assert.Contains("StateDirectoryMode=0700", await File.ReadAllLinesAsync($"{Packaging}/logcluster.service"));
     }
 

@@ -198,8 +198,9 @@ public sealed class RenderingTests
             "listener.name.portforward.ssl.client.auth=required",
         ];
         Assert.All(expected, text => Assert.Contains(objects, one => one.Text.Contains(text, StringComparison.Ordinal)));
-        foreach (var off in (string[])["portForward.port=0", "image.tag=0.9.0"])
-            Assert.DoesNotContain(await RenderAsync(off), one => one.Text.Contains("gateway.listeners", StringComparison.Ordinal));
+        Assert.DoesNotContain(await RenderAsync("portForward.port=0"), one =>
+            one.Text.Contains("gateway.listeners", StringComparison.Ordinal)
+        );
     }
 
     private static async Task<List<(string Kind, string Name, string Text)>> RenderAsync(string values, string? chart = null)
