@@ -27,7 +27,7 @@ public sealed class SchemaIdentityTests
         );
 
     [Fact]
-    public void Schemas_of_release_0_10_keep_their_ids_even_if_protoc_rejects_them() =>
+    public void Stored_schemas_keep_their_ids_even_if_protoc_rejects_them() =>
         Run(async node =>
         {
             const string Invalid = "syntax='proto3'; enum E { A = 1; }";
@@ -38,7 +38,7 @@ public sealed class SchemaIdentityTests
             );
             await node.RegisterAsync(1, "a", Linked, Proto);
             await node.RegisterAsync(1, "other", Linked, Proto);
-            await node.RegisterAsync(2, "b", "message B { extensions 1 [verification=UNVERIFIED]; }", Proto);
+            await node.RegisterAsync(2, "b", "message B { extensions 1; }", Proto);
             await node.RegisterAsync(3, "c", $" {Invalid}", Proto);
             await node.RefusesAsync(42201, "POST /subjects/new/versions", Body(Invalid, Proto));
         });

@@ -60,7 +60,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
             && other.Format == source.Format
             && (source.Metadata ?? other.Metadata) == other.Metadata
             && (references.SetEquals(other.References) || (isLoose && source is { Format: SchemaSource.AvroFormat, References: [] }))
-            && (other.Text == schema.LegacyText || HasMeaning(version.Schema))
+            && (other.Text == schema.Text || HasMeaning(version.Schema))
         );
 
         bool HasMeaning(StoredSchema stored)

@@ -13,9 +13,6 @@ public abstract class Schema
     /// <summary>The text that a registration stores unless it normalizes.</summary>
     public virtual string StoredText => Text;
 
-    /// <summary>The text that release 0.10.0 stored for this schema, which may lack options.</summary>
-    public virtual string LegacyText => Text;
-
     /// <summary>The text with referenced types inline, for <c>format=resolved</c>; null if the format has no such form.</summary>
     public virtual string? ResolvedText => null;
 

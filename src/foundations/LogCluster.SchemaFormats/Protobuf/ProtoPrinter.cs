@@ -14,12 +14,6 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
     private readonly StringBuilder _text = new();
     private int _depth;
 
-    /// <summary>Whether to omit weak imports, extension range options and unresolved options, as release 0.10.0 did.</summary>
-    public bool IsLegacy { get; init; }
-
-    /// <summary>Whether the file has something that <see cref="IsLegacy"/> omits. Valid after printing.</summary>
-    public bool DiffersFromLegacy { get; private set; }
-
     /// <summary>The number of the first binary option that was not printed, because no import defines it.</summary>
     public int? UnknownOption { get; private set; }
 
@@ -32,7 +26,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
         );
         if (file.Package.Length > 0)
             Line($"package {file.Package};");
-        var (exported, weak) = (file.PublicDependency.ToHashSet(), UnlessLegacy([.. file.WeakDependency]).ToHashSet());
+        var (exported, weak) = (file.PublicDependency.ToHashSet(), file.WeakDependency.ToHashSet());
         foreach (var (index, path) in Sorted(file.Dependency.Index(), import => import.Item))
             Line($"import {(exported.Contains(index) ? "public " : weak.Contains(index) ? "weak " : "")}{Quoted(path)};");
         PrintOptions(file.Options);
@@ -50,12 +44,6 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
 
     private IEnumerable<T> Sorted<T>(IEnumerable<T> items, Func<T, string> keyOf) =>
         isSorted ? items.OrderBy(keyOf, StringComparer.Ordinal) : items;
-
-    private List<T> UnlessLegacy<T>(List<T> items)
-    {
-        DiffersFromLegacy |= items.Count > 0;
-        return IsLegacy ? [] : items;
-    }
 
     private void Line(string line)
     {
@@ -89,7 +77,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
             var type = message.Descriptor;
             PrintReserved(type.ReservedRange.Select(range => (range.Start, range.End - 1)), type.ReservedName);
             foreach (var range in type.ExtensionRange)
-                Line($"extensions {RangeText(range.Start, range.End - 1)}{Brackets(UnlessLegacy(OptionsOf(range.Options)))};");
+                Line($"extensions {RangeText(range.Start, range.End - 1)}{Brackets(OptionsOf(range.Options))};");
             PrintMembers(type, message.Nested, [.. type.Field, .. type.Extension], type.EnumType);
         });
 
@@ -197,7 +185,7 @@ internal sealed class ProtoPrinter(FileDescriptorProto file, ProtoTypes types, b
             [
                 .. MembersOf(types.Messages[BuiltInProtos.NameOf(options)], options.ToByteArray())
                     .Select(one => $"{one.Name.Replace('[', '(').Replace(']', ')')} = {one.Text}"),
-                .. UnlessLegacy(types.UnresolvedOptions.GetValueOrDefault(options, [])).Select(option => $"{option}"),
+                .. types.UnresolvedOptions.GetValueOrDefault(options, []).Select(option => $"{option}"),
             ];
 
     private List<(string Name, string Text)> MembersOf(ProtoMessage message, ReadOnlyMemory<byte> bytes)

@@ -27,12 +27,8 @@ public sealed class ProtobufSchema : Schema
         {
             var loader = new ProtoLoader(imports, workBudget);
             (_file, var declared) = loader.Load(text, isNew);
-            var printer = new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget);
-            Text = printer.Print(declared);
+            Text = new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget).Print(declared);
             NormalText = new ProtoPrinter(_file, loader.Types, isSorted: true, workBudget).Print(declared);
-            LegacyText = printer.DiffersFromLegacy
-                ? new ProtoPrinter(_file, loader.Types, isSorted: false, workBudget) { IsLegacy = true }.Print(declared)
-                : Text;
             StoredText = Base64.IsValid(text) && !loader.HasDroppedOption ? Text : text;
             _outermost = declared is [] ? loader.FindExportedMessages(_file) : declared;
             _messages = loader.Types.Messages;
@@ -50,8 +46,6 @@ public sealed class ProtobufSchema : Schema
 
     /// <summary>The file as it was submitted. A descriptor is stored as a .proto file, unless that would lose an option.</summary>
     public override string StoredText { get; }
-
-    public override string LegacyText { get; }
 
     /// <summary>The descriptor in Base64, for <c>format=serialized</c>.</summary>
     public string Serialized => _file.ToByteString().ToBase64();
