@@ -101,17 +101,8 @@ internal static class ShareRoutes
             return parts.TrueForAll(part => part.Response is { ErrorCode: not ErrorCode.None }) ? parts[0].Response : Merge(parts);
         foreach (var (index, broker) in brokers.Index())
         {
-            if (parts[index].Response is { ErrorCode: ErrorCode.None })
-                continue;
-            var leader = session.At(broker, parts[index].Link);
-            if (leader.IsOpen && parts[index].Response is { ErrorCode: ErrorCode.InvalidShareSessionEpoch })
-            {
-                // A broker of version 0.10.0 requires the exact epoch.
-                parts[index] = PartFor(broker, leader.NextEpoch);
-                await call.SendAsync([parts[index]]);
-            }
-
-            leader.OnResponse(parts[index].Response is { ErrorCode: ErrorCode.None });
+            if (parts[index].Response is not { ErrorCode: ErrorCode.None })
+                session.At(broker, parts[index].Link).OnResponse(isServed: false);
         }
 
         return Merge(parts);
