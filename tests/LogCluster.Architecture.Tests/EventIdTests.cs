@@ -61,6 +61,7 @@ public sealed partial class EventIdTests
         "Resource",
         "Transaction",
         "Unit",
+        "Version",
         "Voters",
     ];
 

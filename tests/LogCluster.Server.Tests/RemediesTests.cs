@@ -48,7 +48,7 @@ public sealed class RemediesTests
     }
 
     [Fact]
-    public void The_code_of_a_wait_chooses_the_action_and_so_does_the_text_of_an_older_node()
+    public void The_code_of_a_wait_chooses_the_action()
     {
         (WaitReason Reason, string Buttons)[] cases =
         [
@@ -71,7 +71,6 @@ public sealed class RemediesTests
             (reason with { Text = "reworded" }).AddTo(report);
             var received = WaitReason.AllOf(VersionPrefix.Decode<ExchangeReport>(VersionPrefix.Encode(report))!).Single();
             Assert.Equal($"{buttons}ShowExchange x", ButtonsOf(new Finding.MessagesWait(ResourceName.Topic("x"), received)));
-            Assert.Equal([reason], WaitReason.AllOf(new() { WaitReasons = [reason.Text] }));
         }
     }
 
@@ -96,7 +95,6 @@ public sealed class RemediesTests
                 }
             )!;
             Assert.Equal($"{buttons}; ShowGroup g", ButtonsOf(new Finding.MessagesWait(ResourceName.Group("g"), received)));
-            Assert.Equal(reason, WaitReason.Of(new() { WaitReason = reason.Text }));
         }
     }
 

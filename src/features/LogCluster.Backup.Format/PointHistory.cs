@@ -19,7 +19,8 @@ public static class PointHistory
         foreach (var (archive, _) in (await repository.FindBackupsAsync()).Where(one => backupId.Length == 0 || one.Archive.Id == backupId))
         {
             var names = await archive.ListPointsAsync();
-            var newest = (await archive.ReadFirstAsync(Enumerable.Reverse(names)))?.Point ?? new();
+            var stored = await archive.ReadFirstAsync(Enumerable.Reverse(names));
+            var newest = stored?.Point ?? new();
             var notes = LossesOf(newest.Deleted).Concat(newest.Losses).ToLookup(loss => loss.TimeMs, loss => loss.Text);
             var pinned = newest.PinnedTimes.ToHashSet();
             rows.AddRange(
@@ -28,9 +29,14 @@ public static class PointHistory
                     BackupId = archive.Id,
                     TimeMs = name.TimeMs,
                     IsPinned = pinned.Contains(name.TimeMs),
-                    Note = string.Join(". ", notes[name.TimeMs]),
+                    Note = string.Join(
+                        ". ",
+                        notes[name.TimeMs].Concat(IsUnsupported(name) ? ["Only LogCluster 0.11.0 can restore it"] : [])
+                    ),
                 })
             );
+
+            bool IsUnsupported(RestorePointName name) => stored?.FormatFault is not null || name.Round.Epoch < newest.PinnedFromEpoch;
         }
 
         return rows is [] && backupId.Length > 0 ? throw new InvalidDataException($"{repository} has no backup {backupId}") : rows;

@@ -4,9 +4,8 @@ using System.IO.Compression;
 namespace LogCluster.Backup.Format;
 
 /// <summary>
-/// Encodes a restore point or an index: a magic number, the payload length and CRC-32C (big-endian), then the payload. After "LCB1" the
-/// payload is the gzipped message. After "LCB2", which release 0.10.0 cannot read, a signature follows the message; it is zero without a
-/// key.
+/// Encodes a restore point or an index: a magic number, the payload length and CRC-32C (big-endian), then the payload. After "LCB1", for an
+/// index, the payload is the gzipped message. After "LCB2", for a restore point, a signature follows; it is zero without a key.
 /// </summary>
 internal static class RestorePointCodec
 {
@@ -25,7 +24,7 @@ internal static class RestorePointCodec
 
     private static ReadOnlySpan<byte> SignedMagic => "LCB2"u8;
 
-    /// <param name="sign">Returns the signature of the gzipped message; null for the format of 0.10.0.</param>
+    /// <param name="sign">Returns the signature of the gzipped message; null for an index.</param>
     public static byte[] Encode(RestorePoint point, Func<ReadOnlyMemory<byte>, byte[]>? sign = null)
     {
         var plain = VersionPrefix.Encode(point);

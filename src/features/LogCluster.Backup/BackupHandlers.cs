@@ -23,7 +23,6 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
     {
         foreach (var action in Enum.GetValues<BackupAction>())
             table.Add(RpcCalls.Of(action)!, (request, context) => RunAsync(context, () => service().ServeAsync(action, request, context)));
-        AddStep(RpcCalls.ReadGroupOffsets, request => Coordinators.ReadGroupOffsetsAsync(request.Shard));
         AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
         AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
         AddStep(RpcCalls.ReadAllGroupOffsets, request => Coordinators.ReadAllGroupOffsetsAsync(request));
@@ -34,7 +33,6 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.CaptureStateOffsets, request => Marks.CaptureStateOffsetsAsync(request));
         AddStep(RpcCalls.CaptureEndOffsets, request => Marks.CaptureEndOffsetsAsync(request));
         AddStep(RpcCalls.UploadPack, request => PackWriter.CopyAsync(Node, request));
-        AddStep(RpcCalls.AppendRestoredBatches, request => new ExtentRestorer(Node).AppendAsync(request));
         AddStep(RpcCalls.RestoreExtents, request => new ExtentRestorer(Node).AppendAsync(request));
         AddStep(RpcCalls.DescribeDiskSpace, _ => Task.FromResult(new ExtentRestorer(Node).DescribeSpace()));
         AddStep(RpcCalls.FinishLog, request =>

@@ -4,6 +4,7 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Rpc;
@@ -126,12 +127,20 @@ public sealed class BackupService
             throw new InvalidDataException("the backup requires an address: s3://BUCKET/PREFIX, or a directory");
         if (request.Key.Length is > 0 and < KeyLengthMin)
             throw new InvalidDataException($"the key requires at least {KeyLengthMin} characters");
-        if ((request.Include ?? request.Exclude) is not null && !_node.IsFinalized)
-            throw new InvalidDataException("--include and --exclude require a finalized upgrade; run logctl cluster finalize");
+        _node.RequireLevel();
+        // The level stays raised when a broker returns to Kafka.
+        if (_node.Image.FindKafkaBroker() is { } obstacle)
+            throw new InvalidDataException(obstacle);
         var (repository, probe) = (_node.Repositories.At(address), $"probe-{_node.NewId()}");
         try
         {
             var backups = await repository.ListAsync("");
+            if (_backups.Epoch?.Address != address && backups.Contains($"{_node.BackupId}/"))
+            {
+                var archive = new BackupArchive(repository, _node.BackupId);
+                BackupEpoch.RequireContinuable(await archive.ReadFirstAsync(Enumerable.Reverse(await archive.ListPointsAsync())));
+            }
+
             // A full repository must still accept a shorter retention.
             if (address != _node.Address && !(request.RetentionMs > 0 && backups.Contains($"{_node.BackupId}/")))
             {
@@ -184,14 +193,14 @@ public sealed class BackupService
             wasFull = isFull;
         }
 
-        (bool, string, long, long, string?, bool) Inputs() =>
+        (bool, string, long, long, string?, short) Inputs() =>
             (
                 _node.IsCoordinator,
                 _node.Address,
                 _node.Config.BackupLagMs,
                 _node.Config.BackupRetentionMs,
                 _node.Config.BackupKey,
-                _node.IsFinalized
+                _node.Image.OwnLevel
             );
     }
 }

@@ -58,6 +58,7 @@ public static class EventIds
     public const int BrokerUnregistered = 2013;
     public const int DirectoriesOffline = 2014;
     public const int DirectoriesOnline = 2015;
+    public const int ReleaseLevelRaised = 2016;
     public const int LeadersMoved = 2020;
     public const int PartitionsOffline = 2021;
     public const int PartitionsOnline = 2022;

@@ -10,21 +10,6 @@ public sealed record NodeSoftware(bool IsKafka, string? Version)
     /// <summary>The first version of ApiVersions that lists all features. Kafka has it from 3.9 on.</summary>
     public const short RequestVersion = 4;
 
-    /// <summary>
-    /// Release 0.9.0 does not state its version. It lists these features in the order of their names, and Kafka 4.4, which has the same
-    /// ones, does not.
-    /// </summary>
-    private static readonly (string Name, short Max)[] FeaturesOfFirstRelease =
-    [
-        ("eligible.leader.replicas.version", 1),
-        ("group.version", 1),
-        ("kraft.version", 1),
-        ("metadata.version", 33),
-        ("share.version", 2),
-        ("streams.version", 1),
-        ("transaction.version", 2),
-    ];
-
     public string Name => IsKafka ? "Kafka" : "LogCluster";
 
     /// <summary>A request that every node of either binary serves without a permission and without a line in its log.</summary>
@@ -43,8 +28,6 @@ public sealed record NodeSoftware(bool IsKafka, string? Version)
             return null;
         if (response.LogClusterVersion.Length > 0)
             return new(IsKafka: false, response.LogClusterVersion);
-        if (response.SupportedFeatures.Select(feature => (feature.Name, feature.MaxVersion)).SequenceEqual(FeaturesOfFirstRelease))
-            return new(IsKafka: false, "0.9.0");
         var newest = response.SupportedFeatures.Find(feature => feature.Name == "metadata.version")?.MaxVersion ?? 0;
         var release = SupportedFeatures.MetadataVersionNames.ElementAtOrDefault(newest - SupportedFeatures.OldestMetadataVersion);
         return new(IsKafka: true, release?.Split('-')[0]);

@@ -34,6 +34,9 @@ public static class SupportedFeatures
     /// <summary><see cref="All"/>, and then <see cref="Own"/>.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> WithOwn { get; } = [.. All, Own];
 
+    /// <summary>The command that raises <see cref="Own"/>, and leaves the Kafka feature levels unchanged.</summary>
+    public static string FinalizeOwnCommand { get; } = $"logctl cluster finalize --feature {Own.Name} --execute";
+
     public static bool Contains(string feature, short level) =>
         WithOwn.Any(known => known.Name == feature && level >= known.Min && level <= known.Max);
 }
@@ -41,12 +44,9 @@ public static class SupportedFeatures
 /// <summary>The level of <see cref="SupportedFeatures.Own"/> that each release introduced.</summary>
 public enum ReleaseLevel : short
 {
-    /// <summary>Release 0.9, or a cluster that Apache Kafka created.</summary>
+    /// <summary>A cluster that Apache Kafka created, until its last node is migrated.</summary>
     None = 0,
 
-    /// <summary>Release 0.10.</summary>
-    V010 = 1,
-
-    /// <summary>Release 0.11.</summary>
+    /// <summary>Release 0.11, the oldest that can be upgraded. A node refuses a cluster at level 1.</summary>
     V011 = 2,
 }

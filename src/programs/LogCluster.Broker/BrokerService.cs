@@ -13,6 +13,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.QueueService.Runtime;
+using LogCluster.Rules;
 
 namespace LogCluster.Broker;
 
@@ -146,7 +147,12 @@ internal sealed class BrokerService : IDisposable
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
         if (installation is not null)
+        {
+            // If this node has replaced the last Kafka node, the controller is about to raise the level that users require.
+            await _services.Metadata.WaitUntilAsync(image => image.IsFinalizedAt(ReleaseLevel.V011)).WaitAsync(stop);
             await _replicas.Amqp.InstallAsync(installation, stop);
+        }
+
         AmqpAddresses = [.. settings.AmqpListeners.Select(listener => (listener.Name, ListenForAmqp(listener)))];
     }
 

@@ -1,6 +1,8 @@
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
@@ -19,6 +21,7 @@ internal static class RpcHandlers
         table.Add(RpcCalls.DescribeControllers, async (request, _) =>
             new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }
         );
+        table.Add(RpcCalls.DescribeMetadataExtensions, _ => ExtensionsOf(services.Metadata.Current, replicas.Live.Current));
         table.Add(RpcCalls.DescribeExchange, new DescribeExchangeHandler(services.Partitions, replicas.Exchanges.Led).HandleAsync);
         table.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, replicas.Queues.Parts.Load));
         table.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, replicas.Queues.Parts.Verify));
@@ -56,6 +59,16 @@ internal static class RpcHandlers
             return ControllerFaults.Of(e);
         }
     }
+
+    private static MetadataExtensions ExtensionsOf(MetadataImage image, NodeConfig config) =>
+        new()
+        {
+            Level = image.OwnLevel,
+            CatalogEntryCount = image.Acls.Catalog.Entries.Count(),
+            PasswordHashCount = image.Credentials.Users.Keys.Count(user => image.Credentials.RabbitHashOf(user) is not null),
+            OwnedResourceCount = image.Configs.Keys.Count(resource => !image.Owners.Of(resource).IsEmpty),
+            HasBackup = config.BackupUrl is { Length: > 0 },
+        };
 
     private static EmptyMessage ForEachQueue(QueuePartitions request, Action<ShareKey> action)
     {

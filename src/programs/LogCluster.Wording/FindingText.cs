@@ -171,6 +171,15 @@ public static class FindingText
             Finding.AmqpEnds =>
                 "Kafka has no AMQP listeners, exchanges or temporary queues. Durable queues remain as topics and share groups, but "
                     + "are no longer flushed or trimmed, their arguments have no effect, and Kafka's delivery limit applies",
+            Finding.BackupEnds => "Kafka brokers cannot be backed up. Before a rollback: logctl backup now, and then logctl backup stop",
+            Finding.LevelDropped => "a Kafka node would drop logcluster.version, which the next migration sets again",
+            Finding.CatalogDropped f =>
+                $"A Kafka node would drop the RabbitMQ user tags, permissions, limits and parameters ({f.EntryCount} in total), and the "
+                    + $"RabbitMQ password hashes of {Plural.Of(f.PasswordHashCount, "user")}. Before a rollback, export the definitions, "
+                    + "and grant ACLs to the users that manage the cluster through the administrator tag",
+            Finding.OwnersDropped f =>
+                $"A Kafka node would drop the owners of exchanges and dead-letter topics ({f.ResourceCount} in total). "
+                    + "After another migration, they run with node permissions until you configure them again",
             Finding.FileAccepted f => "LogCluster accepts this configuration"
                 + (f.KeysWithoutEffect.Count == 0 ? "" : $"; ignored settings: {string.Join(", ", f.KeysWithoutEffect)}"),
             Finding.FileRefused f => f.Reason,

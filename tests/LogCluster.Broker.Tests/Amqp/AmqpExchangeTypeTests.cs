@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Simulation.Amqp;
 
@@ -87,12 +88,8 @@ public sealed class AmqpExchangeTypeTests
 
             await channel.PublishAsync("later", "", "", Delayed(3_600_000));
 
-            var describe = new DescribeProducersRequest
-            {
-                Topics = [new() { Name = "later-delayed", PartitionIndexes = [0] }],
-                PendingMax = 0,
-            };
-            var report = (await leader.CallAsync(describe, 0)).Topics[0].Partitions[0].Exchange;
+            var describe = new DescribeExchangeRequest { Topic = "later-delayed", Partitions = [0] };
+            var report = (await new TestRpc(leader).CallAsync(RpcCalls.DescribeExchange, describe)).Response!.Partitions[0].Report;
             Assert.InRange(VersionPrefix.Decode<ExchangeReport>(report)!.Delayed, Backlog - 1, Backlog + Allowance);
         });
     }

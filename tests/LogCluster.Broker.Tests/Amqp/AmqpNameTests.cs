@@ -1,10 +1,8 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
-using LogCluster.Rules;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
 using static LogCluster.Broker.Tests.Support.AclRequests;
@@ -134,35 +132,6 @@ public sealed class AmqpNameTests
             await (await node.Broker.OpenAmqpAsync(new("admin", "p"))).DeclareAsync("orders");
             Assert.Equal(403, await (await node.Broker.OpenAmqpAsync(new("shop", "p"))).GetAsync("orders").RefusalAsync());
         });
-    }
-
-    [Theory]
-    [InlineData(true, "orders")]
-    [InlineData(false, Stored)]
-    public void With_ACLs_a_queue_gets_no_suffix_while_a_broker_runs_the_first_release(bool hasAcls, string topic)
-    {
-        (string, string)[] acls = [("authorizer.class.name", AccessPolicy.ClassName), ("super.users", "User:ANONYMOUS")];
-        using var cluster = AmqpNodes.Three(hasAcls ? acls : []);
-        Restart(version: "");
-        cluster.RunAmqp(1, async channel => await channel.FillAsync(await channel.DeclareAsync("orders"), "job"));
-        Restart(version: "1.0.0");
-        cluster.RunAmqp(1, async channel =>
-        {
-            await channel.DeclareAsync("jobs");
-            Assert.Equal(["job"], await channel.DrainAsync(await channel.DeclareAsync("orders")));
-        });
-        Assert.Equal(
-            ["jobs-queue", topic],
-            cluster.Image.Topics.Values.Where(one => !SystemTopic.IsInternalName(one.Name)).Select(one => one.Name)
-        );
-
-        void Restart(string version)
-        {
-            cluster.Stop(3);
-            cluster.Version = version;
-            cluster.Start(3);
-            cluster.World.RunFor(TimeSpan.FromSeconds(5));
-        }
     }
 
     private static MetadataRequest AskFor(params string[] topics) =>

@@ -111,10 +111,9 @@ public sealed class OneQueueTests : IDisposable
     }
 
     [Fact]
-    public void Dead_letters_pass_a_stuck_target_without_bound_only_after_the_upgrade_is_finalized()
+    public void Dead_letters_pass_a_stuck_target_without_bound()
     {
         const int Count = 3_000;
-        SetOwnLevel(0);
         _node.Create("narrow", ("max.message.bytes", "70"));
         _node.Broker.RunAmqp(async channel =>
         {
@@ -123,22 +122,8 @@ public sealed class OneQueueTests : IDisposable
             await channel.DeclareAsync("source", new() { ["x-dead-letter-exchange"] = "amq.fanout", ["x-message-ttl"] = 0 });
             await channel.FillAsync("source", [.. Enumerable.Range(0, Count).Select(number => $"{number}")]);
             await _node.Broker.Delay(TimeSpan.FromSeconds(30));
-            Assert.InRange(await channel.CountAsync("healthy"), 1_000, 2_048);
+            Assert.Equal(Count, await channel.CountAsync("healthy"));
         });
-        SetOwnLevel(1);
-        _node.Wait(5);
-        _node.Broker.RunAmqp(async channel => Assert.Equal(Count, await channel.CountAsync("healthy")));
-
-        void SetOwnLevel(short level)
-        {
-            var update = new UpdateFeaturesRequest.FeatureUpdateKey
-            {
-                Feature = "logcluster.version",
-                MaxVersionLevel = level,
-                UpgradeType = (sbyte)(level == 0 ? 2 : 1),
-            };
-            Assert.Equal(ErrorCode.None, _node.Call(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version: 1).ErrorCode);
-        }
     }
 
     /// <summary>Declares the queue work over the topic of the workers, and the queue parked. Returns the group of the first.</summary>

@@ -1,9 +1,7 @@
 using System.Text.Json.Nodes;
-using System.Text.RegularExpressions;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
@@ -14,42 +12,6 @@ namespace LogCluster.Broker.Tests.Amqp;
 /// <summary>RabbitMQ permissions and tags, beside Kafka ACLs.</summary>
 public sealed class PermissionTests : RabbitUserFixture
 {
-    [Fact]
-    public void A_pattern_is_refused_or_matches_the_same_names_as_its_ACLs()
-    {
-        string[] parts = ["^", "^", "$", "a", "b", ".*", ".", "\\.", "|", "(", ")", "(?:", "?", "+", "*", "[ab]", "\\w"];
-        string[] letters = ["", "a", "b", "."];
-        var names = (from x in letters from y in letters from z in letters.Skip(1) select x + y + z).ToList();
-        var (random, takenCount) = (new Random(1), 0);
-        for (var i = 0; i < 20_000; i++)
-        {
-            var pattern = string.Concat(random.GetItems(parts, random.Next(1, 8)));
-            List<Acl> acls = [];
-            if (
-                Record.Exception(() => acls = LegacyPermissions.AclsOf(new(new(CatalogKind.Permission, "u", "v"), pattern, "", "")))
-                is FormatException
-            )
-                continue;
-            takenCount++;
-            var regex = new Regex(pattern, RegexOptions.None, Wait.DefaultTimeout);
-            foreach (var name in names)
-                Assert.True(
-                    regex.IsMatch(name)
-                        == acls.Exists(acl =>
-                            acl.Operation == AclOperation.Read
-                            && (
-                                acl.Pattern == PatternType.Prefixed
-                                    ? $"amqp:v:{name}".StartsWith(acl.Name, StringComparison.Ordinal)
-                                    : acl.Name == $"amqp:v:{name}"
-                            )
-                        ),
-                    $"{pattern} on {name}"
-                );
-        }
-
-        Assert.InRange(takenCount, 500, 10_000);
-    }
-
     [Theory]
     [InlineData(".*", 201)]
     [InlineData("", 201)]
@@ -182,14 +144,6 @@ public sealed class PermissionTests : RabbitUserFixture
     }
 
     [Fact]
-    public void Users_and_permissions_wait_until_an_upgrade_is_finalized()
-    {
-        Assert.Equal(ErrorCode.None, SetLevel(0, isDowngrade: true));
-        Expect(400, "admin", "PUT users/clerk", Password);
-        Expect(400, "admin", "PUT permissions/bank/shop", All);
-    }
-
-    [Fact]
     public void A_policymaker_sets_the_policies_of_its_own_virtual_hosts()
     {
         const string Policy = """{"pattern":"","definition":{"max-length":1}}""";
@@ -269,12 +223,11 @@ public sealed class PermissionTests : RabbitUserFixture
     }
 
     [Fact]
-    public void Before_finalization_the_routing_key_of_a_policy_needs_the_permissions_of_its_owner()
+    public void The_routing_key_of_a_policy_under_ACLs_needs_the_permissions_of_its_owner()
     {
-        SetLevel(1, isDowngrade: true);
         const string Policy = """{"pattern":"^jobs$","definition":{"dead-letter-routing-key":"loot"}}""";
-        Expect(201, "admin", "PUT users/planner", """{"password":"secret","tags":"policymaker"}""");
-        Expect(201, "admin", "PUT permissions/bank/planner", """{"configure":"","write":"","read":"^loot$"}""");
+        Node.Grant(Allow(AclOperation.AlterConfigs, Resource.Cluster, "planner"));
+        Node.Grant(Allow(AclOperation.Read, Resource.Topic("amqp:bank:loot"), "planner"));
         Expect(201, "planner", "PUT policies/bank/steer", Policy);
         Node.Broker.Run(async () =>
         {
@@ -284,7 +237,7 @@ public sealed class PermissionTests : RabbitUserFixture
         });
         Node.Wait(5);
         Assert.Equal(0, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
-        Expect(204, "admin", "PUT permissions/bank/planner", All);
+        GrantBank("planner");
         Node.Wait(5);
         Assert.Equal(1, (int)Call("admin", "GET queues/bank/loot").Json!["messages"]!);
     }
@@ -372,14 +325,13 @@ public sealed class PermissionTests : RabbitUserFixture
     }
 
     [Fact]
-    public void Before_finalization_a_binding_whose_owner_lost_its_permission_is_marked_until_another_user_binds_it()
+    public void A_binding_whose_owner_lost_its_ACL_is_marked_until_another_user_binds_it()
     {
-        SetLevel(1, isDowngrade: true);
-        Expect(201, "admin", "PUT permissions/bank/shop", All);
+        GrantBank("shop");
         Expect(201, "shop", "PUT queues/bank/jobs", """{"durable":true}""");
         Expect(201, "shop", "POST bindings/bank/e/amq.fanout/q/jobs", "{}");
         Assert.False(IsDead());
-        Expect(204, "admin", "DELETE permissions/bank/shop");
+        DeleteAcls();
         Assert.True(IsDead());
         Expect(201, "admin", "POST bindings/bank/e/amq.fanout/q/jobs", "{}");
         Assert.False(IsDead());

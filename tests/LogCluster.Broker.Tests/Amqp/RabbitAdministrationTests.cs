@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Queues;
@@ -9,7 +10,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
-/// <summary>Credential rotation, fail-closed permissions, limits, operator policies and the upgrade from generated ACLs.</summary>
+/// <summary>Credential rotation, fail-closed permissions, limits and operator policies.</summary>
 public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.administrator.manages.cluster", "true"))
 {
     private const string Durable = """{"durable":true}""";
@@ -20,10 +21,11 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
     [InlineData(true)]
     public void Routes_declared_under_a_permission_outlive_their_user(bool isDeclaredBeforeUpgrade)
     {
-        if (isDeclaredBeforeUpgrade)
-            SetLevel(1, isDowngrade: true);
         Expect(201, "admin", "PUT users/old", """{"password":"secret","tags":"policymaker"}""");
-        Expect(201, "admin", "PUT permissions/bank/old", All);
+        if (isDeclaredBeforeUpgrade)
+            GrantBank("old");
+        else
+            Expect(201, "admin", "PUT permissions/bank/old", All);
         Expect(201, "old", "PUT exchanges/bank/front", """{"arguments":{"alternate-exchange":"amq.fanout"}}""");
         Expect(201, "old", "PUT policies/bank/on", """{"pattern":"^parked","definition":{"dead-letter-exchange":"amq.topic"}}""");
         Expect(201, "old", "PUT queues/bank/jobs", ToParked);
@@ -31,7 +33,13 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
         Expect(201, "old", "PUT queues/bank/last", Durable);
         Expect(201, "old", "POST bindings/bank/e/amq.fanout/q/jobs", "{}");
         Expect(201, "old", "POST bindings/bank/e/amq.topic/q/last", """{"routing_key":"#"}""");
-        SetLevel(2, isDowngrade: false);
+        if (isDeclaredBeforeUpgrade)
+        {
+            // Finalizing 0.11.0 has replaced the ACLs of the owner with this entry.
+            var converted = CatalogEntry.FullPermission(new(CatalogKind.OwnerPermission, "", "bank", "old"));
+            Node.Broker.Run(() => Node.Broker.Machine.Run(() => MetadataLogs.StoreAsync(Node.Broker.Node, converted)));
+            DeleteAcls();
+        }
 
         Assert.Empty(List("users/old/routes"));
         Expect(204, "admin", "DELETE users/old");
@@ -64,25 +72,6 @@ public sealed class RabbitAdministrationTests() : RabbitUserFixture(("amqp.admin
         Node.Grant(Deny(AclOperation.All, Resource.Topic("*")) with { Principal = "User:second" });
 
         Assert.Equal(3, List("stopped-routes").Count);
-    }
-
-    [Fact]
-    public void Finalizing_previews_the_changes_and_replaces_only_the_generated_ACLs()
-    {
-        const string Narrow = """{"configure":"","write":".*","read":"^(a|b)$"}""";
-        SetLevel(1, isDowngrade: true);
-        AddBoss();
-        Expect(400, "admin", "PUT permissions/bank/boss", """{"configure":"","write":"","read":"celery"}""");
-        Expect(400, "admin", "PUT vhost-limits/bank/max-queues", """{"value":1}""");
-        Expect(201, "admin", "PUT permissions/bank:old/boss", Narrow);
-        Node.Grant(Deny(AclOperation.Read, Resource.Topic("amqp:bank:a")));
-        Assert.Contains("gains cluster administration", $"{List("upgrade-preview")}", StringComparison.Ordinal);
-
-        Assert.Equal(ErrorCode.None, SetLevel(2, isDowngrade: false));
-
-        Assert.Equal("amqp:bank:a", Assert.Single(Node.Call(new AclFilter().ToRequest(), version: 3).Resources).ResourceName);
-        Assert.Equal(Narrow, Call("boss", "GET permissions/bank:old/boss?columns=configure,write,read").Json!.ToJsonString());
-        Assert.Equal(ErrorCode.InvalidUpdateVersion, SetLevel(1, isDowngrade: true));
     }
 
     [Fact]

@@ -2,7 +2,6 @@ using System.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Amqp.Management;
 using LogCluster.Broker.Tests.Support;
-using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
 using LogCluster.Simulation.Amqp;
@@ -59,20 +58,9 @@ public abstract class RabbitUserFixture(params (string, string)[] settings) : ID
         return (response.Status, response.Body.IsEmpty ? null : JsonNode.Parse(response.Body.Span));
     }
 
-    private protected ErrorCode SetLevel(short level, bool isDowngrade) =>
-        Node.Call(
-            new UpdateFeaturesRequest
-            {
-                FeatureUpdates =
-                [
-                    new()
-                    {
-                        Feature = "logcluster.version",
-                        MaxVersionLevel = level,
-                        UpgradeType = (sbyte)(isDowngrade ? 2 : 1),
-                    },
-                ],
-            },
-            version: 1
-        ).ErrorCode;
+    /// <summary>Grants the queues and exchanges of the virtual host bank by ACL, so that the user owns the routes it declares.</summary>
+    private protected void GrantBank(string user) =>
+        Node.Grant(Allow(AclOperation.All, Resource.Topic("amqp:bank:"), user) with { Pattern = PatternType.Prefixed });
+
+    private protected void DeleteAcls() => Node.Call(new DeleteAclsRequest { Filters = [new AclFilter().ToDeletion()] }, version: 3);
 }

@@ -21,19 +21,6 @@ public sealed class AuthorizationTests : RabbitUserFixture
     }
 
     [Fact]
-    public void A_connection_requires_a_finalized_upgrade()
-    {
-        using var cluster = AmqpNodes.Three();
-        TestRpc.UndoFinalize(cluster);
-        cluster.Run(async () =>
-        {
-            var opening = cluster.OpenAmqp10Async(1);
-            Assert.Equal("Close amqp:not-allowed", await opening.ErrorAsync());
-            Assert.Contains("cluster finalize", opening.Exception!.Message);
-        });
-    }
-
-    [Fact]
     public void Revoking_a_permission_detaches_idle_links_and_rejects_anonymous_messages()
     {
         Connect(All);

@@ -26,10 +26,8 @@ public sealed class InternalRpcTests
         Assert.Empty(Enum.GetNames<RpcId>().Intersect(Enum.GetNames<ApiKey>()));
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void Every_call_denies_an_unauthorized_user(bool usesEnvelope)
+    [Fact]
+    public void Every_call_denies_an_unauthorized_user()
     {
         using var cluster = TestCluster.Unstarted(1, [.. Open, AmqpNodes.Listener, RegistryCalls.On]);
         var meters = cluster.Meters[1] = new();
@@ -38,7 +36,7 @@ public sealed class InternalRpcTests
         cluster.Run(1, async broker =>
         {
             await broker.RegisterAsync(1, Secret, "'int'");
-            Assert.True(await CallAsync(new(broker, usesEnvelope), RpcCalls.ReadAmqp) is { Response: HttpReply { Status: 200 } });
+            Assert.True(await CallAsync(new(broker), RpcCalls.ReadAmqp) is { Response: HttpReply { Status: 200 } });
             Resource[] all = [Resource.Cluster, Resource.Topic("*"), Resource.Group("*")];
             await broker.AddAclsAsync([.. all.Select(resource => Allow(AclOperation.All, resource, "admin"))]);
             await cluster.Delay(TimeSpan.FromSeconds(5));
@@ -47,9 +45,9 @@ public sealed class InternalRpcTests
             foreach (var row in Rows)
             {
                 var count = meters.Read("logcluster.request.duration", row.Name);
-                var client = new TestRpc(row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog ? controller : broker, usesEnvelope);
+                var client = new TestRpc(row.Id is RpcId.RestoreMetadata or RpcId.AlterAmqpCatalog ? controller : broker);
                 var result = await (Task<RpcResult<IMessage>>)CallAsync(client, (dynamic)row);
-                Assert.True(IsDenied(row, result, usesEnvelope), $"{row.Name}: {result} {(result.Response as HttpReply)?.Status}");
+                Assert.True(IsDenied(row, result), $"{row.Name}: {result} {(result.Response as HttpReply)?.Status}");
                 Assert.Equal((row.Name, count + 1), (row.Name, meters.Read("logcluster.request.duration", row.Name)));
             }
 
@@ -76,15 +74,11 @@ public sealed class InternalRpcTests
         static RpcCall<EmptyMessage, EmptyMessage> Untyped(RpcId id) => new(id, default, 0, 1, default);
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public void A_cluster_is_backed_up_and_restored_before_and_after_it_is_finalized(bool usesEnvelope)
+    [Fact]
+    public void A_cluster_is_backed_up_and_restored_through_remote_calls()
     {
         string[] queues = ["a", "b", "c", "d"];
         using var source = BackedUpCluster.WithBackup(3);
-        if (!usesEnvelope)
-            TestRpc.UndoFinalize(source);
         source.RunAmqp(1, async channel =>
         {
             foreach (var queue in queues)
@@ -102,8 +96,6 @@ public sealed class InternalRpcTests
         target.World.RunFor(TimeSpan.FromSeconds(10));
         target.Start(1);
         Assert.NotEqual(1, target.ActiveController());
-        if (!usesEnvelope)
-            TestRpc.UndoFinalize(target);
         target.RunAmqp(1, async channel =>
         {
             await target.RestoreAsync(BackedUpCluster.Everything());
@@ -112,22 +104,8 @@ public sealed class InternalRpcTests
         });
     }
 
-    [Fact]
-    public async Task Rare_requests_survive_the_legacy_fields()
-    {
-        await CheckAsync(RpcCalls.LoadQueues, new() { GroupId = "g", Partitions = [1, 2] });
-        await CheckAsync(RpcCalls.RestoreSchemas, new() { Offset = 3, Records = [new() { Key = new byte[1], Value = new byte[2] }] });
-        await CheckAsync(RpcCalls.RestoreGroupOffsets, new() { Positions = [new() { Group = "g", Offset = 4 }] });
-        await CheckAsync(RpcCalls.UpdateBackedUpOffsets, new() { Logs = [new() { Partition = 5, CopiedOffset = 6 }] });
-        await CheckAsync(RpcCalls.SkipProducerIds, new() { FirstIdMin = 7 });
-
-        static async Task CheckAsync<TRequest>(RpcCall<TRequest, EmptyMessage> row, TRequest request)
-            where TRequest : class, IMessage<TRequest> =>
-            Assert.True((await new LegacyLoopback(row, request).CallAsync(row, request)).IsSuccess);
-    }
-
-    /// <summary>Several legacy responses have no error field, so a denial only leaves them empty.</summary>
-    private static bool IsDenied(RpcCall row, RpcResult<IMessage> result, bool usesEnvelope) =>
+    /// <summary>The response to a link frame has no error field, so a denial only leaves it empty.</summary>
+    private static bool IsDenied(RpcCall row, RpcResult<IMessage> result) =>
         result switch
         {
             { Code: ErrorCode.ClusterAuthorizationFailed or ErrorCode.TopicAuthorizationFailed } => true,
@@ -135,12 +113,7 @@ public sealed class InternalRpcTests
             { Response: HttpReply reply } => reply.Status is 401 or 403
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
             { Response: LinkFrameResponse frame } => !frame.IsAccepted,
-            _ when usesEnvelope => false,
-            { Response: DescribeExchangeResponse exchange } => exchange.Partitions is [{ ErrorCode: ErrorCode.TopicAuthorizationFailed }],
-            { Response: ControllerSoftwareList { Controllers: [] } or StrandedClientList { Clients: [] } } => true,
-            { Code: ErrorCode.UnsupportedVersion } => row.Id == RpcId.DescribeTraffic,
-            { Error.Message: { } problem } => problem.EndsWith("lacks CLUSTER_ACTION", StringComparison.Ordinal),
-            _ => row.Id is RpcId.LoadQueues or RpcId.VerifyQueues,
+            _ => false,
         };
 
     private static async Task<RpcResult<IMessage>> CallAsync<TRequest, TResponse>(TestRpc client, RpcCall<TRequest, TResponse> row)
@@ -170,23 +143,5 @@ public sealed class InternalRpcTests
                 Body = Encoding.UTF8.GetBytes(body),
                 OnBehalfOf = row.Id == RpcId.ForwardToRegistry ? "User:admin at ::1" : "",
             };
-    }
-
-    /// <summary>A client of a cluster that is not finalized, which checks the request that a node would decode.</summary>
-    private sealed class LegacyLoopback(RpcCall row, IMessage expected) : RpcClient(usesEnvelope: false)
-    {
-        protected override Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
-            IRequest<TRequest, TResponse> carrier,
-            short version,
-            TimeSpan timeout,
-            Func<TResponse, RpcResult<IMessage>> read
-        )
-        {
-            Assert.False(carrier is DescribeClusterRequest { Rpc.IsEmpty: false });
-            var incoming = IncomingRpc.Find(carrier)!;
-            Assert.Equal(row.Id, incoming.Id);
-            Assert.Equal(VersionPrefix.Encode(expected), VersionPrefix.Encode(incoming.ReadRequest(row).Request));
-            return Task.FromResult(read((TResponse)incoming.WriteResponse(new(new EmptyMessage()))));
-        }
     }
 }

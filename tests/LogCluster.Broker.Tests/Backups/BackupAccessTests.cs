@@ -5,6 +5,7 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Support.AclRequests;
@@ -50,11 +51,10 @@ public sealed class BackupAccessTests
                 Assert.Equal(ErrorCode.ClusterAuthorizationFailed, changed.Responses[0].ErrorCode);
             }
 
-            var step = await connection.CallAsync(
-                new DescribeClusterRequest { BackupStep = VersionPrefix.Encode(new BackupStep()) },
-                version: 0
+            Assert.Equal(
+                ErrorCode.ClusterAuthorizationFailed,
+                (await new TestRpc(connection).CallAsync(RpcCalls.ReadShareStates, new())).Code
             );
-            Assert.Contains("CLUSTER_ACTION", VersionPrefix.Decode<BackupStepResult>(step.Backup)!.Problem, StringComparison.Ordinal);
         });
     }
 
@@ -74,10 +74,9 @@ public sealed class BackupAccessTests
     }
 
     [Theory]
-    [InlineData("", "", "unsigned")]
-    [InlineData("forger", "", "unsigned")]
-    [InlineData("forger", "the key of the forger", "modified")]
-    public void A_forged_restore_point_is_rejected_with_the_key_and_adds_no_user_without_it(string writer, string key, string refusal)
+    [InlineData("", "unsigned")]
+    [InlineData("the key of the forger", "modified")]
+    public void A_forged_restore_point_is_rejected_with_the_key_and_adds_no_user_without_it(string key, string refusal)
     {
         using var source = WithTenants();
         using var target = source.Successor(1, [.. Open, ("logcluster.backup.url", "")]);
@@ -103,7 +102,7 @@ public sealed class BackupAccessTests
             var repository = new BackupRepository(BucketAddress.Parse(Address, ""), store, forger.Time, CancellationToken.None);
             var (archive, name) = (await repository.FindBackupsAsync()).Single();
             var (_, point) = await archive.ReadAsync(name);
-            point.Writer = writer;
+            point.Writer = "forger";
             point.Metadata.Add(MetadataRecordCodec.Write(new UserScramCredentialRecord { Name = "admin", Mechanism = 1 }));
             target.Bucket.Objects.Remove(target.KeysWith($"{name}").Single());
             await archive.WriteAsync(name, point, key);
@@ -134,26 +133,26 @@ public sealed class BackupAccessTests
     }
 
     [Fact]
-    public void Generated_ACLs_are_restored_as_RabbitMQ_permissions_which_the_next_backup_contains()
+    public void RabbitMQ_permissions_are_restored_and_the_next_backup_contains_them()
     {
         var permission = new CatalogEntry(new(CatalogKind.Permission, "shop", "/"), "^orders$", ".*", ".*");
         using var old = WithTenants();
-        old.Run(1, async connection =>
+        old.Run(async () =>
         {
-            await connection.AddAclsAsync([.. LegacyPermissions.AclsOf(permission)]);
+            await old.Machine(1).Run(() => MetadataLogs.StoreAsync(old.Node(1), permission));
             await old.BackUpAsync();
         });
-        using var upgraded = old.Successor(1, [.. Open, ("logcluster.backup.key", Key)]);
-        upgraded.Run(1, async connection =>
+        using var restored = old.Successor(1, [.. Open, ("logcluster.backup.key", Key)]);
+        restored.Run(1, async connection =>
         {
-            Assert.Empty((await upgraded.RestoreAsync(Everything(Key))).Differences);
+            Assert.Empty((await restored.RestoreAsync(Everything(Key))).Differences);
             Assert.Equal((2, 2, 2), await CountAccessAsync(connection));
-            Assert.True(upgraded.Image.Acls.Catalog.Reflects(permission));
-            foreach (var key in upgraded.KeysWith("").ToList())
-                upgraded.Bucket.Objects.Remove(key);
-            await upgraded.BackUpAsync();
+            Assert.True(restored.Image.Acls.Catalog.Reflects(permission));
+            foreach (var key in restored.KeysWith("").ToList())
+                restored.Bucket.Objects.Remove(key);
+            await restored.BackUpAsync();
         });
-        using var target = upgraded.Successor(1, Open);
+        using var target = restored.Successor(1, Open);
         target.Run(1, async _ => Assert.Empty((await target.RestoreAsync(Everything(Key))).Differences));
         Assert.True(target.Image.Acls.Catalog.Reflects(permission));
     }
@@ -164,9 +163,11 @@ public sealed class BackupAccessTests
         using var source = WithTenants();
         source.Run(1, async connection =>
         {
-            await connection.AddAclsAsync([.. LegacyPermissions.AclsOf(new(new(CatalogKind.Tags, "shop"), "administrator"))]);
+            var tags = new CatalogEntry(new(CatalogKind.Tags, "shop"), "administrator");
+            await source.Machine(1).Run(() => MetadataLogs.StoreAsync(source.Node(1), tags));
             await SetHostsAsync("shop");
             await source.BackUpAsync();
+            await source.Machine(1).Run(() => MetadataLogs.StoreAsync(source.Node(1), CatalogEntry.Removal(tags.Key)));
             await SetHostsAsync("/");
             var request = Everything(Key);
             request.WithUsers = 1;

@@ -8,7 +8,6 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
-using LogCluster.Rules;
 using LogCluster.Simulation.Buckets;
 using LogCluster.Storage.Objects;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
@@ -107,28 +106,46 @@ public sealed class BackupIntegrityTests
     }
 
     [Fact]
-    public void The_previous_format_is_written_until_the_upgrade_is_finalized_and_stays_restorable()
+    public void A_backup_in_the_older_format_is_neither_restored_nor_continued_nor_changed()
     {
-        const string Key = "a key of the operator";
-        using var cluster = WithBackup(1, ("logcluster.backup.url", ""));
-        TestRpc.UndoFinalize(cluster);
-        cluster.Run(async () =>
+        using var cluster = WithRecords();
+        Tamper(cluster, (archive, name) => RewriteInOlderFormatAsync(cluster, archive, name));
+        var before = cluster.Bucket.Objects.ToList();
+        cluster.RestartWith(new());
+        cluster.Run(1, async connection =>
         {
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address, Key = Key });
-            await cluster.CreatePlainAsync();
-            await cluster.FillAsync(0, 3);
+            await cluster.Delay(TimeSpan.FromMinutes(1));
+            Assert.Contains("first run logctl cluster finalize", (await cluster.StatusAsync()).Problem, StringComparison.Ordinal);
+            await connection.ExpectRefusalAsync(TopicNamed(Name, "copy"), "first restore it with LogCluster 0.11.0");
+            Assert.Contains("0.11.0", (await cluster.OperateAsync(BackupAction.List)).Points[^1].Note, StringComparison.Ordinal);
+            var start = await connection.TryAsync(BackupAction.Start, new() { Address = Address });
+            Assert.Contains("unsupported format", start.ErrorMessage, StringComparison.Ordinal);
+            Assert.Equal(before, cluster.Bucket.Objects);
+
+            await cluster.OperateAsync(BackupAction.Start, new() { Address = $"{Address}-new" });
             await cluster.BackUpAsync();
             await cluster.RestoreAsync(TopicNamed(Name, "copy"));
         });
-        Assert.All(cluster.KeysWith("/points/"), key => Assert.Equal("LCB1"u8.ToArray(), cluster.Bucket.Objects[key][..4]));
-        using var target = cluster.Successor(1);
-        target.Run(1, async connection =>
+    }
+
+    [Fact]
+    public void A_backup_continues_if_only_earlier_restore_points_have_the_older_format()
+    {
+        using var cluster = WithRecords();
+        var oldMs = 0L;
+        Tamper(cluster, (archive, name) =>
         {
-            var request = Everything(Key);
-            await connection.ExpectRefusalAsync(request, "--allow-unauthenticated");
-            request.AllowsUnauthenticated = true;
-            await target.RestoreAsync(request);
-            Assert.Equal(ValuesOf(0, 3), await target.ReadAsync());
+            oldMs = name.TimeMs;
+            return RewriteInOlderFormatAsync(cluster, archive, name);
+        });
+        cluster.Run(() => cluster.BackUpAsync());
+        cluster.RestartWith(new());
+        cluster.Run(1, async connection =>
+        {
+            await cluster.BackUpAsync();
+            await connection.ExpectRefusalAsync(TopicNamed(Name, "copy", oldMs), "unsupported format");
+            Assert.Equal(3, (await cluster.RestoreAsync(TopicNamed(Name, "copy"))).Items[0].Offsets);
+            Assert.Equal(0, (await cluster.StatusAsync()).MissingCount);
         });
     }
 
@@ -246,24 +263,9 @@ public sealed class BackupIntegrityTests
     }
 
     [Fact]
-    public void Finalizing_and_changing_the_key_upload_no_record_again()
+    public void Changing_the_key_uploads_no_record_again()
     {
-        using var cluster = WithBackup(1, ("logcluster.backup.url", ""), ("logcluster.backup.key", "a key of the operator"));
-        TestRpc.UndoFinalize(cluster);
-        cluster.Run(1, async connection =>
-        {
-            await cluster.CreatePlainAsync();
-            await cluster.FillAsync(0, 3);
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
-            await cluster.BackUpAsync();
-            var update = new UpdateFeaturesRequest.FeatureUpdateKey
-            {
-                Feature = SupportedFeatures.Own.Name,
-                MaxVersionLevel = (short)ReleaseLevel.V011,
-            };
-            await connection.CallAsync(new UpdateFeaturesRequest { FeatureUpdates = [update] }, version: 1);
-            await cluster.UntilAsync(() => cluster.Image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey("logcluster.backup.fingerprint"));
-        });
+        using var cluster = WithRecords(("logcluster.backup.key", "a key of the operator"));
         foreach (var key in new[] { "the next key of the operator", "", "a key of the operator" })
         {
             cluster.Overrides = _ => [("logcluster.backup.key", key)];
@@ -387,5 +389,18 @@ public sealed class BackupIntegrityTests
             await action(archive, name);
         });
         cluster.World.RunUntil(running, TimeSpan.FromMinutes(1), "The forgery");
+    }
+
+    private static async Task RewriteInOlderFormatAsync(TestCluster cluster, BackupArchive archive, RestorePointName name)
+    {
+        var (_, point) = await archive.ReadAsync(name);
+        (point.Writer, point.PinnedFromEpoch) = ("", 0);
+        var key = cluster.KeysWith($"/points/{name}").Single();
+        cluster.Bucket.Objects.Remove(key);
+        await archive.WriteAsync(name, point, key: "");
+        byte[] unsigned = [.. "LCB1"u8, .. cluster.Bucket.Objects[key][4..^32]];
+        BinaryPrimitives.WriteInt32BigEndian(unsigned.AsSpan(4), unsigned.Length - 12);
+        BinaryPrimitives.WriteUInt32BigEndian(unsigned.AsSpan(8), Crc32C.Compute(unsigned.AsSpan(12)));
+        cluster.Bucket.Objects[key] = unsigned;
     }
 }

@@ -7,6 +7,7 @@ using LogCluster.Core.Wire;
 using LogCluster.Golden;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 using LogCluster.Storage.Checkpoints;
 
@@ -18,13 +19,8 @@ public sealed class NodeSoftwareTests
     private const int KafkaId = 9;
 
     [Fact]
-    public void Kafka_is_told_from_the_first_release_which_does_not_state_its_version()
-    {
-        var response = ResponseOfKafka();
-        Assert.Equal(new(IsKafka: true, "4.4"), NodeSoftware.Of(response));
-        response.SupportedFeatures = [.. response.SupportedFeatures.OrderBy(feature => feature.Name, StringComparer.Ordinal)];
-        Assert.Equal(new(IsKafka: false, "0.9.0"), NodeSoftware.Of(response));
-    }
+    public void The_Kafka_version_is_derived_from_its_features() =>
+        Assert.Equal(new(IsKafka: true, "4.4"), NodeSoftware.Of(ResponseOfKafka()));
 
     [Fact]
     public void A_broker_states_its_version_on_request_and_asks_a_controller_for_its_own()
@@ -37,7 +33,7 @@ public sealed class NodeSoftwareTests
             request.WantsProgram = false;
             Assert.Empty((await connection.CallAsync(request, NodeSoftware.RequestVersion)).LogClusterVersion);
             var controller = Assert.Single(
-                (await connection.CallAsync(new DescribeClusterRequest { ProgramsOf = [1, 7] }, version: 2)).Programs
+                (await new TestRpc(connection).CallAsync(RpcCalls.DescribeControllers, new() { NodeIds = [1, 7] })).Response!.Controllers
             );
             Assert.Equal((1, false, cluster.Node(1).Version), (controller.NodeId, controller.IsKafka, controller.Version));
         });

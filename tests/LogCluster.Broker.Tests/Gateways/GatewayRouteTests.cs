@@ -4,6 +4,7 @@ using LogCluster.KafkaApi.Gateway;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
 
 namespace LogCluster.Broker.Tests.Gateways;
@@ -216,7 +217,7 @@ public sealed class GatewayRouteTests
                 }
 
                 client.ClientId = "logctl";
-                var stranded = (await client.CallAsync(new DescribeClusterRequest { WantsStrandedClients = true }, 1)).StrandedClients;
+                var stranded = (await new TestRpc(client).CallAsync(RpcCalls.ListStrandedClients, new())).Response!.Clients;
                 Assert.Equal(comesBack ? [] : [$"nowhere:{port}"], stranded.Select(one => one.GivenAddress));
                 Assert.Equal(stranded.Count, cluster.Log.Count(line => line.EventId == EventIds.ClientStranded));
             },

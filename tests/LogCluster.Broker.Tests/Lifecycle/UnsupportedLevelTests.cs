@@ -18,6 +18,8 @@ public sealed class UnsupportedLevelTests
     [InlineData(3, "metadata.version", 34, "metadata.version 34 (this node: 33)")]
     [InlineData(1, "metadata.version", 6, "metadata.version 6 (this node: 33)")]
     [InlineData(1, "share.version", 3, "share.version 3 (this node: 2)")]
+    [InlineData(1, "logcluster.version", 1, "finalize that upgrade first")]
+    [InlineData(1, "logcluster.version", 99, "install the newer version")]
     public void A_voter_stops_before_it_writes(int count, string feature, short level, string named)
     {
         using var cluster = StoppedCluster(count, (feature, level));
@@ -36,6 +38,25 @@ public sealed class UnsupportedLevelTests
         var first = Task.WhenAny(cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)).Unwrap();
         var failure = Assert.Throws<FeatureLevelException>(() => cluster.World.RunUntil(first, TimeSpan.FromSeconds(20), "The start"));
         Assert.Contains($"downgrade --feature {feature}={level - 1}", failure.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_nodes_of_an_unfinalized_cluster_name_the_step_to_take_first()
+    {
+        using var cluster = StoppedCluster(3, ("logcluster.version", 1));
+        var first = Task.WhenAny(cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)).Unwrap();
+        var failure = Assert.Throws<FeatureLevelException>(() => cluster.World.RunUntil(first, TimeSpan.FromSeconds(20), "The start"));
+        Assert.Contains("logctl cluster finalize", failure.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void An_older_level_in_the_history_of_a_finalized_cluster_does_not_stop_a_node()
+    {
+        using var cluster = StoppedCluster(3, ("logcluster.version", 1));
+        Append(cluster.Machine(1), ("logcluster.version", 2));
+        Append(cluster.Machine(2), ("logcluster.version", 2));
+        cluster.StartAll();
+        cluster.Run(3, connection => connection.CreateTopicAsync("t"));
     }
 
     [Fact]
@@ -80,5 +101,10 @@ public sealed class UnsupportedLevelTests
     }
 
     private static void Append(SimulatedNode machine, (string Feature, short Level) level) =>
-        MetadataLogs.Append(machine, new FeatureLevelRecord { Name = level.Feature, FeatureLevel = level.Level });
+        MetadataLogs.Append(
+            machine,
+            level.Feature == "logcluster.version"
+                ? MetadataLogs.OwnLevel(level.Level)
+                : new() { Name = level.Feature, FeatureLevel = level.Level }
+        );
 }

@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
 
 namespace LogCluster.Broker.Tests.Registrations;
@@ -158,15 +159,13 @@ public sealed class RegistryApiTests
                 await node.ExpectAsync("['mine']", "GET /schemas/ids/2/subjects");
                 await node.ExpectAsync("IMPORT", "PUT /mode/new", "{'mode':'IMPORT'}");
                 await node.RefusesAsync(40301, "POST /subjects/new/versions", Body("'null'", ",'id':2147483647"));
-                Assert.Equal(
-                    403,
-                    (
-                        await node.CallAsync(
-                            new DescribeClusterRequest { RegistryCall = "GET /schemas/ids/1", RegistryCaller = "User:root at ::1" },
-                            0
-                        )
-                    ).RegistryStatus
-                );
+                var forwarded = new HttpCall
+                {
+                    Method = "GET",
+                    Target = "/schemas/ids/1",
+                    OnBehalfOf = "User:root at ::1",
+                };
+                Assert.Equal(403, (await new TestRpc(node).CallAsync(RpcCalls.ForwardToRegistry, forwarded)).ToRegistryReply().Status);
                 Assert.Equal(
                     ErrorCode.TopicAuthorizationFailed,
                     (await node.CallAsync(Requests.Produce(9, "_schemas", default, Batches.Keyed(0, "k", "v")), 9)).Only().ErrorCode

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 
 namespace LogCluster.Broker.Tests.Registrations;
@@ -24,12 +25,17 @@ internal static class RegistryCalls
 
     public static async Task<string> AskAsync(this TestConnection connection, string call, string body = "")
     {
-        var response = await connection.CallAsync(
-            new DescribeClusterRequest { RegistryCall = call, RegistryBody = Encoding.UTF8.GetBytes(body.Replace('\'', '"')) },
-            0
-        );
-        var text = Encoding.UTF8.GetString(response.RegistryJson.Span);
-        Assert.StartsWith(response.RegistryStatus is 0 or 200 ? "" : $"{{\"error_code\":{response.RegistryStatus}", text);
+        var line = call.Split(' ', 2);
+        var request = new HttpCall
+        {
+            Method = line[0],
+            Target = line[1],
+            Body = Encoding.UTF8.GetBytes(body.Replace('\'', '"')),
+        };
+        var row = request.Method == "DELETE" ? RpcCalls.DeleteFromRegistry : RpcCalls.CallRegistry;
+        var (status, json) = (await new TestRpc(connection).CallAsync(row, request)).ToRegistryReply();
+        var text = Encoding.UTF8.GetString(json.Span);
+        Assert.StartsWith(status is 0 or 200 ? "" : $"{{\"error_code\":{status}", text);
         return text.Replace('"', '\'');
     }
 

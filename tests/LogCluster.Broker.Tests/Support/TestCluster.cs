@@ -50,9 +50,6 @@ internal sealed class TestCluster : IDisposable
     /// <summary>Of each process, from its next start on.</summary>
     public ProcessLimits Limits { get; set; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
-    /// <summary>The version that the nodes state from their next start on. Release 0.9.0 states none.</summary>
-    public string Version { get; set; } = "1.0.0";
-
     public static TestCluster Combined(int count, params (string Key, string Value)[] config) =>
         new([.. Enumerable.Repeat(ClusterNodes.BothRoles, count)], config);
 
@@ -132,7 +129,6 @@ internal sealed class TestCluster : IDisposable
         )
         {
             Limits = Limits,
-            Version = Version,
             OpenS3 = _ => Bucket.Open(machine),
             Probe = new NodeProbe
             {

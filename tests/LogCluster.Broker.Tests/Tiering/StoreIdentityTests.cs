@@ -26,7 +26,7 @@ public sealed class StoreIdentityTests
         cluster.Stop(1);
         if (!hasId)
         {
-            // Kafka and release 0.10.0 write neither an id nor a marker.
+            // Kafka writes neither an id nor a marker.
             MetadataLogs.Append(cluster.Machine(1), ConfigResource.AllBrokers.ToRecord(IdKey, null));
             cluster.Bucket.Markers.Clear();
         }

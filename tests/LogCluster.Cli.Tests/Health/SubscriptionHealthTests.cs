@@ -18,7 +18,6 @@ public sealed class SubscriptionHealthTests
             Figures = new(Ready: 1, Unacknowledged: 0, consumers),
             Arguments = [],
             Policy = null,
-            HasDeadLetterExchange = false,
             MissingExchange = null,
             Limit = default,
             Consumers = [],

@@ -312,7 +312,7 @@ internal sealed class CrowdedNode(FuzzedNode process, string api) : IDisposable
             "Acks" or "NumPartitions" or "ReplicationFactor" or "BrokerIds" or "Replicas" or "Mechanism" or "Value" => 1,
             "ResourceType" or "ResourceTypeFilter" or "ResourceTypes" => 2,
             "ResourcePatternType" or "PatternTypeFilter" or "Operation" or "PermissionType" => 3,
-            "RebalanceTimeoutMs" or "MaxRecords" or "BatchSize" or "Count" or "PendingMax" => 200,
+            "RebalanceTimeoutMs" or "MaxRecords" or "BatchSize" or "Count" => 200,
             "SessionTimeoutMs" or "TimeoutMs" or "Iterations" or "ResponsePartitionLimit" => 6_000,
             "MaxBytes" or "PartitionMaxBytes" => 1 << 20,
             _ => 0,

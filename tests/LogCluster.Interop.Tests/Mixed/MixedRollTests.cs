@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+using LogCluster.Interop.Nodes;
 using LogCluster.Interop.Transactions;
 using Xunit.Abstractions;
 
@@ -7,10 +9,16 @@ namespace LogCluster.Interop.Mixed;
 [Trait("Category", "Long")]
 public sealed class MixedRollTests(ITestOutputHelper output)
 {
+    private const string FinalizeOwn = "cluster finalize --feature logcluster.version --execute";
+
     [KafkaToolsFact]
     public async Task A_cluster_of_Kafka_is_rolled_to_LogCluster_and_back_under_load()
     {
-        await using var cluster = await MixedCluster.StartAsync(NodeProgram.Kafka, NodeProgram.Kafka, NodeProgram.Kafka);
+        await using var cluster = await MixedCluster.StartAsync(
+            kafkaHome: null,
+            "4.4-IV1",
+            [NodeProgram.Kafka, NodeProgram.Kafka, NodeProgram.Kafka]
+        );
         await using var application = new RunningApplication(cluster.Bootstrap) { MixedNodes = cluster.Nodes };
         await using var producer = await StrictProducer.StartAsync(cluster.Bootstrap);
         await using var pipelines = await Pipelines.StartAsync(cluster.Bootstrap);
@@ -21,6 +29,8 @@ public sealed class MixedRollTests(ITestOutputHelper output)
                 await node.StopAsync();
                 await node.StartAsync(program);
                 await cluster.AllInSyncAsync(except: node);
+                if (program == NodeProgram.LogCluster)
+                    await (node == cluster.Nodes[^1] ? AssertRaisedAsync(cluster) : AssertGatedAsync(node));
             }
 
             await application.WaitForProgressAsync();
@@ -74,4 +84,39 @@ public sealed class MixedRollTests(ITestOutputHelper output)
         await application.CompleteAsync();
         await producer.CompleteAsync();
     }
+
+    private static async Task AssertGatedAsync(MixedNode migrated)
+    {
+        Assert.Equal(0, await LevelAsync(migrated, "logcluster.version"));
+        foreach (var line in new[] { $"backup start {migrated.DataDirectory}-backup", FinalizeOwn })
+        {
+            var (exitCode, _, errors) = await Logctl(migrated, line).TryAsync();
+            Assert.Equal(1, exitCode);
+            Assert.Contains("runs Apache Kafka", errors, StringComparison.Ordinal);
+        }
+    }
+
+    /// <summary>Checks that only our level was raised, and runs a backup, whose settings the returning Kafka nodes must accept.</summary>
+    private static async Task AssertRaisedAsync(MixedCluster cluster)
+    {
+        foreach (var each in cluster.Nodes)
+            await Wait.ForAsync(() => LevelAsync(each, "logcluster.version"), level => level == 2);
+        var node = cluster.Nodes[0];
+        await Logctl(node, FinalizeOwn).RunAsync();
+        Assert.Equal(32, await LevelAsync(node, "metadata.version"));
+
+        await Logctl(node, $"backup start {Directory.CreateDirectory($"{node.DataDirectory}-backup").FullName}").RunAsync();
+        await Logctl(node, "backup now").RunAsync();
+        Assert.Contains("logctl backup stop", (await Logctl(node, "migrate check").TryAsync()).Output, StringComparison.Ordinal);
+        await Logctl(node, "backup stop").RunAsync();
+        Assert.Contains("would drop logcluster.version", await Logctl(node, "migrate check").OutputAsync(), StringComparison.Ordinal);
+    }
+
+    private static async Task<int> LevelAsync(MixedNode node, string feature)
+    {
+        var rows = JsonNode.Parse(await Logctl(node, "cluster describe --features -o json").OutputAsync())!.AsArray();
+        return (int?)rows.FirstOrDefault(row => $"{row!["feature"]}" == feature)?["level"] ?? 0;
+    }
+
+    private static Tool Logctl(MixedNode node, string line) => QuorumText.Logctl(node.Bootstrap, line.Split(' '));
 }

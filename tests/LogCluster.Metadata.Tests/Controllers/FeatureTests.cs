@@ -105,20 +105,57 @@ public sealed class FeatureTests
         var (fixture, own) = (new ControllerFixture(Defaults()), SupportedFeatures.Own);
         fixture.Run(fixture.Controller.Bootstrap());
         Assert.Equal(own.Max, fixture.Image.OwnLevel);
-        Assert.Equal(ErrorCode.None, Update(fixture, own.Name, 0, SafeDowngrade).ErrorCode);
+        Assert.Contains("cannot be lowered", Update(fixture, own.Name, 0, SafeDowngrade).ErrorMessage, StringComparison.Ordinal);
+        fixture.Apply(FeatureLevels.RecordOfOwn(0, MetadataVersions.Newest));
+        Assert.Contains("lowest supported level", Update(fixture, own.Name, 1).ErrorMessage, StringComparison.Ordinal);
         Assert.Equal(0, fixture.Image.OwnLevel);
 
         var registration = ControllerFixture.Registration(1);
         fixture.Register(registration);
-        Assert.Contains("Broker 1 does not support this feature", Update(fixture, own.Name, 1).ErrorMessage, StringComparison.Ordinal);
+        Assert.Contains("Broker 1 does not support this feature", Update(fixture, own.Name, 2).ErrorMessage, StringComparison.Ordinal);
         registration.Features.Add(new FeatureRange(own.Min, own.Max).ToWire(own.Name));
         fixture.Register(registration);
-        Assert.Equal(ErrorCode.None, Update(fixture, own.Name, 1).ErrorCode);
+        Assert.Equal(ErrorCode.None, Update(fixture, own.Name, 2).ErrorCode);
 
-        Assert.Equal((1, MetadataVersions.Newest), (fixture.Image.OwnLevel, fixture.Image.MetadataVersion));
+        Assert.Equal((2, MetadataVersions.Newest), (fixture.Image.OwnLevel, fixture.Image.MetadataVersion));
         Assert.DoesNotContain(fixture.Log.OfType<FeatureLevelRecord>(), record => record.Name == own.Name);
-        Assert.Single(MetadataImageRecords.Of(fixture.Image).OfType<FeatureLevelRecord>(), record => record.OwnLevel == 1);
+        Assert.Single(MetadataImageRecords.Of(fixture.Image).OfType<FeatureLevelRecord>(), record => record.OwnLevel == 2);
         Assert.Equal(ErrorCode.None, fixture.Register(ControllerFixture.Registration(2)).ErrorCode);
+    }
+
+    [Fact]
+    public void Our_own_level_is_repeated_for_a_node_that_may_have_lost_it_in_a_Kafka_snapshot()
+    {
+        var (fixture, own) = (new ControllerFixture(Defaults()), SupportedFeatures.Own);
+        var feature = new FeatureRange(own.Min, own.Max).ToWire(own.Name);
+        fixture.Run(fixture.Controller.Bootstrap());
+        var broker = ControllerFixture.Registration(1);
+        fixture.Register(broker);
+        fixture.Run(fixture.Controller.RegisterController(new() { ControllerId = 7 }));
+        Assert.Equal(1, CountRecords());
+
+        broker.Features.Add(feature);
+        foreach (var incarnation in new Uuid[] { new(1_002), new(1_003) })
+        {
+            broker.IncarnationId = incarnation;
+            fixture.Register(broker);
+            fixture.Run(
+                fixture.Controller.RegisterController(
+                    new()
+                    {
+                        ControllerId = 7,
+                        IncarnationId = incarnation,
+                        Features = [feature],
+                    }
+                )
+            );
+            Assert.Equal(3, CountRecords());
+        }
+
+        Update(fixture, own.Name, own.Max);
+        Assert.Equal(4, CountRecords());
+
+        int CountRecords() => fixture.Log.OfType<FeatureLevelRecord>().Count(record => record.OwnLevel == own.Max);
     }
 
     [Fact]

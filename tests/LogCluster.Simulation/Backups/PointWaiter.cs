@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Amqp;
 using LogCluster.Simulation.Clusters;
 
@@ -26,21 +27,16 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
     /// <summary>No fault excuses a refusal.</summary>
     protected async Task<BackupResponse> OperateAsync(BackupAction action, BackupRequest? request = null)
     {
-        (request ??= new()).Action = action;
-        BackupResponse result = null!;
-        await RepeatAsync(
-            BackupCoordinatorId,
-            new DescribeClusterRequest { Backup = VersionPrefix.Encode(request) },
-            version: 0,
-            response =>
-            {
-                result = VersionPrefix.Decode<BackupResponse>(response.Backup)!;
-                return result.ErrorCode == ErrorCode.InvalidRequest
-                    ? throw World.Fail($"{action} is refused: {result.ErrorMessage}")
-                    : result.ErrorCode;
-            }
-        );
-        return result;
+        var call = RpcCalls.Of(action)!;
+        RpcResult<BackupResponse> result = default;
+        await RepeatAsync(BackupCoordinatorId, call.WriteRequest(request ?? new()), version: 0, response =>
+        {
+            result = call.ReadResponse(response);
+            return result.Code == ErrorCode.InvalidRequest
+                ? throw World.Fail($"{action} is refused: {result.Error!.Message}")
+                : result.Code;
+        });
+        return result.Response!;
     }
 
     private int BackupCoordinatorId() => Cluster.Truth.Newest.Brokers.Values.FirstOrDefault(broker => !broker.IsFenced)?.Id.Value ?? 1;

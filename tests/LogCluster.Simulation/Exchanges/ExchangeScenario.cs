@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Rules;
 using LogCluster.Simulation.Clusters;
@@ -260,14 +261,23 @@ public static class ExchangeScenario
         private async Task DrainAsync(TopicIdPartition id)
         {
             var end = await ProduceAsync(id, [NextMessage(isLarge: false)]);
-            var request = new DescribeProducersRequest { PendingMax = 1, Topics = [new() { Name = Exchange, PartitionIndexes = [0] }] };
+            var request = RpcCalls.DescribeExchange.WriteRequest(
+                new()
+                {
+                    Topic = Exchange,
+                    Partitions = [0],
+                    PendingMax = 1,
+                }
+            );
             await RepeatAsync(
                 () => LeaderOf(id),
                 request,
                 version: 0,
                 response =>
                 {
-                    var report = VersionPrefix.Decode<ExchangeReport>(response.Topics[0].Partitions[0].Exchange);
+                    var report = VersionPrefix.Decode<ExchangeReport>(
+                        RpcCalls.DescribeExchange.ReadResponse(response).Response?.Partitions[0].Report ?? default
+                    );
                     if (report is not { Pending: [], WaitReasons: [] } || report.Position <= end || Cluster.FindProblem() is not null)
                         return ErrorCode.RequestTimedOut;
                     return report is { Delayed: 0, Prepared: 0, InDoubt: 0, Undelivered: 0 }

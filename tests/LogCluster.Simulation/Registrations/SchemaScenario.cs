@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 using LogCluster.SchemaRegistry.Log;
 using LogCluster.Simulation.Clusters;
@@ -108,16 +109,25 @@ public static class SchemaScenario
 
         private async Task<JsonNode> CallAsync(string call, JsonObject? body = null)
         {
-            var text = "";
+            var (text, line) = ("", call.Split(' ', 2));
+            var row = line[0] == "DELETE" ? RpcCalls.DeleteFromRegistry : RpcCalls.CallRegistry;
             await RepeatAsync(
                 AnyNode,
-                new DescribeClusterRequest { RegistryCall = call, RegistryBody = RegistryCall.BytesOf(body ?? []) },
+                row.WriteRequest(
+                    new()
+                    {
+                        Method = line[0],
+                        Target = line[1],
+                        Body = RegistryCall.BytesOf(body ?? []),
+                    }
+                ),
                 version: 0,
                 response =>
                 {
-                    text = Encoding.UTF8.GetString(response.RegistryJson.Span);
+                    var (status, json) = row.ReadResponse(response).ToRegistryReply();
+                    text = Encoding.UTF8.GetString(json.Span);
                     World.Trace($"{Name}: {call} -> {text}");
-                    return response.RegistryStatus < 500 ? Core.ErrorCode.None : Core.ErrorCode.RequestTimedOut;
+                    return status < 500 ? Core.ErrorCode.None : Core.ErrorCode.RequestTimedOut;
                 }
             );
             return JsonNode.Parse(text)!;

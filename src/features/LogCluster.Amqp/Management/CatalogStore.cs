@@ -8,32 +8,17 @@ using LogCluster.Rules;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Reads and changes the <see cref="AmqpCatalog"/> for one API call. Until the cluster is finalized at release 0.11, it translates entries
-/// to and from <see cref="LegacyPermissions"/>. The node writes in its own name, so the caller must authorize each change.
+/// Reads and changes the <see cref="AmqpCatalog"/> for one API call. The node writes in its own name, so the caller must authorize each
+/// change.
 /// </summary>
 internal sealed class CatalogStore(ApiCall call)
 {
-    /// <summary>The most entries, ACLs or passwords in one controller request.</summary>
+    /// <summary>The most entries or passwords in one controller request.</summary>
     public const int RequestEntriesMax = 1_000;
 
-    private (AclImage Acls, CredentialsImage Credentials, LegacyPermissions Permissions)? _legacy;
-
-    public bool IsFinalized => Image.IsFinalizedAt(ReleaseLevel.V011);
-
-    public AmqpCatalog Current => IsFinalized ? Image.Acls.Catalog : Legacy.Catalog;
+    public AmqpCatalog Current => Image.Acls.Catalog;
 
     private MetadataImage Image => call.Node.Image;
-
-    private LegacyPermissions Legacy
-    {
-        get
-        {
-            var image = Image;
-            if (_legacy?.Acls != image.Acls || _legacy?.Credentials != image.Credentials)
-                _legacy = (image.Acls, image.Credentials, new(image.Acls.ById.Values, image.Credentials));
-            return _legacy!.Value.Permissions;
-        }
-    }
 
     public static void ThrowIfRejected(ErrorCode error, string? message)
     {
@@ -46,26 +31,11 @@ internal sealed class CatalogStore(ApiCall call)
 
     public IEnumerable<CatalogEntry> All(CatalogKind kind) => Current.Entries.Where(entry => entry.Key.Kind == kind);
 
-    /// <summary>Throws <see cref="AmqpException"/> for a feature that a node of release 0.10 would ignore.</summary>
-    public void RequireFinalized(string feature)
-    {
-        if (!IsFinalized)
-            throw AmqpException.Precondition($"{feature} requires \"logctl cluster finalize\" first");
-    }
-
     /// <summary>Returns the entry, or throws <see cref="AmqpException"/> if the cluster cannot store it yet.</summary>
-    public CatalogEntry Checked(CatalogEntry entry)
-    {
-        try
-        {
-            _ = IsFinalized ? [] : LegacyPermissions.AclsOf(entry);
-            return entry;
-        }
-        catch (FormatException e)
-        {
-            throw AmqpException.Precondition(e.Message);
-        }
-    }
+    public CatalogEntry Checked(CatalogEntry entry) =>
+        !entry.IsRemoval && Image.FindObstacle(ReleaseLevel.V011) is { } obstacle
+            ? throw AmqpException.Precondition($"the {AclWords.Of(entry.Key.Kind).Replace('-', ' ')} cannot be set, because {obstacle}")
+            : entry;
 
     public Task RemoveAsync(IEnumerable<CatalogEntry> entries) => ApplyAsync(entries.Select(entry => CatalogEntry.Removal(entry.Key)));
 
@@ -78,36 +48,9 @@ internal sealed class CatalogStore(ApiCall call)
             .ToList();
         if (effective is [])
             return;
-        if (IsFinalized)
-            await WriteAsync(effective);
-        else
-            await ReplaceAclsAsync(
-                [.. effective.SelectMany(change => Legacy.Generated[change.Key])],
-                [.. effective.SelectMany(LegacyPermissions.AclsOf)]
-            );
+        await WriteAsync(effective);
         effective.ForEach(change => call.Permissions.Audit($"{change}"));
         await call.SpreadMetadataAsync();
-    }
-
-    /// <summary>Adds ACLs before it deletes others, so access that both lists grant is never interrupted.</summary>
-    public async Task ReplaceAclsAsync(List<Acl> present, List<Acl> wanted)
-    {
-        var (added, deleted) = (wanted.Except(present).ToList(), present.Except(wanted).ToList());
-        foreach (var some in added.Chunk(RequestEntriesMax))
-        {
-            var response = await call.Node.Controller.CreateAclsAsync(new() { Creations = [.. some.Select(acl => acl.ToCreation())] });
-            response.Results.ForEach(result => ThrowIfRejected(result.ErrorCode, result.ErrorMessage));
-        }
-        foreach (var some in deleted.Chunk(RequestEntriesMax))
-        {
-            var response = await call.Node.Controller.DeleteAclsAsync(
-                new() { Filters = [.. some.Select(acl => AclFilter.Exactly(acl).ToDeletion())] }
-            );
-            response.FilterResults.ForEach(result => ThrowIfRejected(result.ErrorCode, result.ErrorMessage));
-        }
-        await call.UntilAsync(() =>
-            Task.FromResult(Image.Acls.ById.Values.ToHashSet() is var all && all.IsSupersetOf(added) && !all.Overlaps(deleted))
-        );
     }
 
     private async Task WriteAsync(List<CatalogEntry> changes)

@@ -102,15 +102,6 @@ internal sealed class ClusterCalls(ApiCall call)
             : throw AmqpException.Precondition($"LogCluster has no feature flag '{name}'");
     }
 
-    /// <summary>Our own call: the changes of access that finalizing release 0.11 would cause.</summary>
-    public ManagementResponse PreviewUpgrade()
-    {
-        call.Users.RequireReading();
-        return call.Many(call.Catalog.IsFinalized ? [] : new PermissionUpgrade(call.Node.Image, call.Node.Config).Preview(), one =>
-            new() { ["user"] = one.User, ["change"] = one.Change }
-        );
-    }
-
     public ManagementResponse ListFeatures() => call.Many(Features, name => new()
             {
                 ["name"] = name,

@@ -100,7 +100,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         foreach (var entry in EntriesOf("policies"))
             await TryAsync(() => new PolicyCalls(call).SetAsync(HostOf(entry), entry.Name("name"), entry));
         var parameters = new ParameterCalls(call);
-        foreach (var entry in host is null ? EntriesOf("global_parameters").Where(parameters.IsImported) : [])
+        foreach (var entry in host is null ? EntriesOf("global_parameters").Where(ParameterCalls.IsImported) : [])
             await TryAsync(() => call.Catalog.ApplyAsync(parameters.PlanGlobal(entry.Name("name"), entry)));
         foreach (var entry in EntriesOf("parameters"))
             await TryAsync(() => parameters.Plan(HostOf(entry), entry)());
@@ -144,9 +144,9 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             .GroupBy(entry => entry.Name("name"), (name, same) => (name, same.Last()), StringComparer.Ordinal)
             .ToList();
         await TryAsync(() => PutUsersAsync(users));
-        // Topic permissions come first, because they narrow the others. The check admits only unrestricted ones before finalization.
+        // Topic permissions come first, because they narrow the others.
         List<CatalogEntry> permissions = [];
-        foreach (var section in call.Catalog.IsFinalized ? ["topic_permissions", "permissions"] : new[] { "permissions" })
+        foreach (var section in new[] { "topic_permissions", "permissions" })
         {
             foreach (var entry in EntriesOf(section))
                 await TryAsync(() =>

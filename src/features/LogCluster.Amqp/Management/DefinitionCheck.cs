@@ -37,7 +37,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
         if (host is null)
             Each("global_parameters", entry =>
             {
-                if (new ParameterCalls(call).IsImported(entry))
+                if (ParameterCalls.IsImported(entry))
                     new ParameterCalls(call).PlanGlobal(entry.Name("name"), entry);
             });
         Each("policies", entry => new PolicyCalls(call).Checked(ExistingHostOf(entry), entry.Name("name"), entry));
@@ -108,7 +108,7 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
         void CheckPermission(JsonInput entry, bool isForTopics)
         {
             var (virtualHost, user, permissions) = (ExistingHostOf(entry), entry.Name("user"), new PermissionCalls(call, isForTopics));
-            if ((IsOpenGuest(user) || (isForTopics && !call.Catalog.IsFinalized)) && permissions.IsFull(entry))
+            if (IsOpenGuest(user) && permissions.IsFull(entry))
                 return;
             permissions.Check(virtualHost, user, entry);
             if (!isTaken.GetValueOrDefault(user, call.Users.Exists(user)))

@@ -1,5 +1,3 @@
-using LogCluster.Core.Security;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
@@ -93,9 +91,6 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
 
     private static async Task PrepareAsync(ApiCall call)
     {
-        // Release 0.9.0 would give the owner of these bindings no permissions.
-        if (call.Node.Authorizer.Policy is not null && call.Node.Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel)
-            throw AmqpException.Precondition("the cluster upgrade is not finalized");
         await call.ReadBodyAsync();
         await call.UntilAsync(() => Task.FromResult(call.Topology.HasLease));
     }
@@ -107,14 +102,10 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     private static async Task InstallAsync(ApiCall call, DefaultUser user, bool hadUsers)
     {
         var mark = new CatalogEntry(new(CatalogKind.DefaultUser, Name: user.Name));
-        // Before finalization, the Kafka ACLs of a default user outlast it and serve as the mark.
-        var owners = call.Node.Image.Acls.Set.Of(ResourceType.Cluster).Select(acl => Principal.TryParse(acl.Principal)?.Name ?? "");
-        var wasInstalled = call.Catalog.IsFinalized
-            ? call.Catalog.Current.Reflects(mark)
-            : hadUsers && owners.Any(name => name == user.Name || call.Users.Exists(name));
+        var wasInstalled = call.Catalog.Current.Reflects(mark);
         if (!wasInstalled && !call.Users.HasPassword(user.Name) && (user.IsImplied ? !HasUsers(call) : user.OwnsCluster || !hadUsers))
             await AddAsync(call, user);
-        if (call.Catalog.IsFinalized && call.Users.HasPassword(user.Name))
+        if (call.Users.HasPassword(user.Name))
             await call.Catalog.ApplyAsync(mark);
         if (
             user.OwnsCluster
@@ -131,8 +122,6 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             UserCalls.TagsEntry(user.Name, user.Tags),
             new(new(CatalogKind.Permission, user.Name, user.VirtualHost), user.Patterns)
         );
-        if (user.OwnsCluster && !call.Catalog.IsFinalized)
-            await call.Catalog.ReplaceAclsAsync([], LegacyPermissions.AclsOfDefaultUser(user.Name));
         await call.Users.InstallPasswordsAsync([new(user.Name, RabbitHashes.Of(user.Password), user.Password)]);
     }
 }

@@ -26,7 +26,7 @@ internal static class ManagementApi
                 return ManagementResponse.Of(call.Users.HasOnlyPermissions(request.Caller.Principal.Name));
             new UserCalls(call).RequireTag();
             // Health checks and changes of credentials must work during such an outage too.
-            if (call.Path is not ["stopped-routes" or "upgrade-preview" or "users", ..])
+            if (call.Path is not ["stopped-routes" or "users", ..])
                 await call.UntilAsync(() =>
                     call.Topology.Outage is { } outage ? throw new IOException(outage) : Task.FromResult(call.Topology.HasLease)
                 );
@@ -148,7 +148,6 @@ internal static class ManagementApi
             ["dead-letter-topics", var topic] => DeadLetterTargets.ListOrigins(call, topic),
             ["stopped-routes"] => new OwnedRoutes(call).ListStopped(),
             ["users", var user, "routes"] => new OwnedRoutes(call).ListDependingOn(user),
-            ["upgrade-preview"] => new ClusterCalls(call).PreviewUpgrade(),
             _ => MissingFeatures.Read(call),
         };
     }

@@ -68,7 +68,6 @@ internal sealed class MessageCalls(ApiCall call)
     /// <summary>Our own call: a <see cref="MessageSkip"/>. It responds with the names of the queues that receive the message.</summary>
     public async Task<ManagementResponse> SkipAsync(string host, string queue)
     {
-        call.Catalog.RequireFinalized("skipping into a dead-letter exchange");
         var target = call.Body.Find("target") is null ? null : call.Body.Name("target");
         var request = new SkipRequest(
             queue,

@@ -21,8 +21,8 @@ internal sealed class ParameterCalls(ApiCall call)
     public IEnumerable<JsonObject> Global => StoredGlobal.Append(new ClusterCalls(call).Id);
 
     /// <summary>Returns whether an import stores a global parameter. RabbitMQ maintains some for itself.</summary>
-    public bool IsImported(JsonInput entry) =>
-        call.Catalog.IsFinalized && entry.Name("name") is not (ClusterCalls.IdParameter or "imported_definition_hash_value");
+    public static bool IsImported(JsonInput entry) =>
+        entry.Name("name") is not (ClusterCalls.IdParameter or "imported_definition_hash_value");
 
     /// <summary>Authorizes and validates a global parameter whose value is in a field of the object.</summary>
     public CatalogEntry PlanGlobal(string name, JsonInput json, string field = "value")

@@ -85,10 +85,9 @@ internal sealed class PermissionCalls(ApiCall call, bool isForTopics = false)
     /// </summary>
     public async Task<string> RevokeAsync(string host, string user, JsonInput json)
     {
-        var change =
-            isForTopics && call.Catalog.IsFinalized
-                ? new(KeyOf(host, user, json), NoKey, NoKey)
-                : CatalogEntry.Removal(new(CatalogKind.Permission, user, host));
+        var change = isForTopics
+            ? new(KeyOf(host, user, json), NoKey, NoKey)
+            : CatalogEntry.Removal(new(CatalogKind.Permission, user, host));
         if (
             !call.HasHost(host)
             || !Users.Exists(user)

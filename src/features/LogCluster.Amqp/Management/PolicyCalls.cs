@@ -49,8 +49,6 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
     {
         // First, because the check of a policy compiles its pattern.
         RequireChange(host);
-        if (isOperator)
-            call.Catalog.RequireFinalized("an operator policy");
         var policy = new PolicyRecord
         {
             IsOperator = isOperator,

@@ -146,7 +146,7 @@ internal sealed class UserCalls(ApiCall call)
         foreach (var user in users.FindAll(Users.Exists))
         {
             // The controller removes catalog entries together with the last credential.
-            if (!call.Catalog.IsFinalized || !Users.HasPassword(user))
+            if (!Users.HasPassword(user))
                 await call.Catalog.RemoveAsync(call.Catalog.Current.EntriesOf(user));
             await Users.DeletePasswordAsync(user);
             await Users.DeleteTokensAsync(user);

@@ -28,8 +28,7 @@ internal sealed class UserDirectory(ApiCall call)
         !call.Node.Runtime.Authentication.HasScram ? "no listener requires SCRAM authentication"
         : call.Node.Authorizer.Policy is not { AllowsWithoutAcl: false }
             ? "enforcing permissions requires authorizer.class.name, without allow.everyone.if.no.acl.found"
-        : Image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel ? "the cluster upgrade is not finalized"
-        : null;
+        : Image.FindObstacle(ReleaseLevel.V011);
 
     /// <summary>The users in the metadata. A restore without the backup key leaves them without passwords.</summary>
     public IEnumerable<string> Names =>
@@ -61,11 +60,9 @@ internal sealed class UserDirectory(ApiCall call)
 
     /// <summary>Returns whether a user needs a tag to call this API. Users in the node configuration or with Kafka ACLs do not.</summary>
     public bool NeedsTag(string user) =>
-        call.Catalog.IsFinalized
-            ? IsRabbitUser(user)
-                && !call.Node.Runtime.Authentication.HasPlainUser(user)
-                && !AclsOf(user).Any(acl => acl.Permission == PermissionType.Allow && !AmqpAclNames.Includes(acl))
-            : HashOf(user) is not null;
+        IsRabbitUser(user)
+        && !call.Node.Runtime.Authentication.HasPlainUser(user)
+        && !AclsOf(user).Any(acl => acl.Permission == PermissionType.Allow && !AmqpAclNames.Includes(acl));
 
     /// <summary>Its permissions on topics open every queue, whatever its permissions are.</summary>
     public bool IsBeyondPermissions(string user) =>

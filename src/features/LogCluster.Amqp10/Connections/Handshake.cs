@@ -113,8 +113,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
     private async Task<Amqp10Connection> OpenAsync(Open open)
     {
         _clientProperties = FieldTable.Of(open.Properties.ToFields().Append(Field.Of("container_id", open.ContainerId)));
-        if (!login.IsFinalizedAt(ReleaseLevel.V011))
-            throw new AmqpException(ReplyCode.NotAllowed, "AMQP 1.0 requires a finalized upgrade; run logctl cluster finalize");
+        login.Require(ReleaseLevel.V011, "AMQP 1.0");
         if (open is { FrameBytesMax: < Amqp10Framing.FrameBytesMin } or { IdleTimeoutMs: > 0 and < IdleTimeoutMsMin })
             throw Errors.InvalidField(
                 $"max-frame-size must be at least {Amqp10Framing.FrameBytesMin}, and idle-time-out {IdleTimeoutMsMin} ms"

@@ -125,10 +125,8 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     private void PlanAccess()
     {
         var credentials = OpenCredentials();
-        var permissions = SavedGrants(credentials.Aggregate(image.Credentials, (users, record) => users.With(record)));
+        var permissions = SavedGrants();
         var entryCount = permissions.OfType<NoOpRecord>().Count();
-        if (entryCount > 0 && !image.IsFinalizedAt(ReleaseLevel.V011))
-            throw new InvalidDataException("restoring RabbitMQ permissions requires \"logctl cluster finalize\"; or add --without-users");
         plan.Access.AddRange([.. credentials.Where(IsInScope), .. permissions.Where(record => !CatalogEntry.In(record).Any(IsSuperseded))]);
         if (
             plan
@@ -152,14 +150,10 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             );
     }
 
-    /// <summary>Returns the saved grants and quotas in the scope. It converts the ACLs that release 0.10 generated.</summary>
-    private List<IMetadataRecord> SavedGrants(CredentialsImage credentials)
+    /// <summary>Returns the saved grants and quotas in the scope.</summary>
+    private List<IMetadataRecord> SavedGrants()
     {
         var grants = Selection.Metadata.Aggregate(AclImage.Empty, (acls, record) => acls.With(record));
-        if (grants.Catalog.IsEmpty && image.IsFinalizedAt(ReleaseLevel.V011))
-            grants = new PermissionUpgrade(image with { Acls = grants, Credentials = credentials }, node.Config)
-                .Records()
-                .Aggregate(grants, (acls, record) => acls.With(record));
         return [.. grants.Records().Concat(Selection.Metadata.OfType<ClientQuotaRecord>()).Where(IsInScope)];
     }
 
@@ -191,17 +185,14 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
             yield break;
         const string Remedy = "Use --with-users to restore them, or --without-users to omit them.";
         var users = image.Credentials.Users;
-        // A restore point of 0.10.0 has only the number of users.
-        var userCount = Math.Max(
-            plan.Point.UserHashes.Except(users.Keys.Select(SavedMetadata.HashOf))
-                .Count(hash => Selection.Scope == RestoreScope.All || hash == SavedMetadata.HashOf(plan.Request.Name)),
-            Selection.Scope == RestoreScope.All ? plan.Point.UserCount - users.Count : 0
-        );
+        var userCount = plan
+            .Point.UserHashes.Except(users.Keys.Select(SavedMetadata.HashOf))
+            .Count(hash => Selection.Scope == RestoreScope.All || hash == SavedMetadata.HashOf(plan.Request.Name));
         if (userCount > 0 && !plan.Point.Credentials.IsEmpty)
             yield return $"The cluster lacks the credentials of {Plural.Of(userCount, "user")}, which require the key. {Remedy}";
         else if (userCount > 0 && plan.Request.WithUsers == 1)
             yield return $"The cluster lacks {Plural.Of(userCount, "user")}, because a backup without a key contains no credentials.";
-        var (saved, acls) = (SavedGrants(image.Credentials), image.Acls.ById.Values.ToHashSet());
+        var (saved, acls) = (SavedGrants(), image.Acls.ById.Values.ToHashSet());
         var entries = saved.SelectMany(CatalogEntry.In).Where(entry => !image.Acls.Catalog.Reflects(entry)).ToLookup(IsSuperseded);
         foreach (var key in entries[true].Select(entry => entry.Key).Where(key => key.Kind != CatalogKind.User))
             yield return $"The current {AclWords.Of(key.Kind)} entry differs from the saved one: "

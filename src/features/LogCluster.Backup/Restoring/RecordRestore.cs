@@ -18,9 +18,6 @@ internal sealed class RecordRestore(
     Pacer pacer
 )
 {
-    /// <summary>The extents that fit into a single-partition step of 0.10.0, and into its timeout.</summary>
-    private static int LegacyExtentsPerStep => Knob.Of(16);
-
     private const int ListedGapsMax = 1_000;
 
     private readonly long[] _reached = [.. topic.Saved.Partitions.Select(saved => saved.StartOffset)];
@@ -49,7 +46,7 @@ internal sealed class RecordRestore(
                 await SendAsync([saved], []);
                 if (_reached[saved.Index] < saved.EndOffset)
                     return;
-                await steps.SendAsync(StepSender.LeaderOf(Target, saved.Index), RpcCalls.FinishLog, RequestOf(saved, []));
+                await steps.SendAsync(StepSender.LeaderOf(Target, saved.Index), RpcCalls.FinishLog, RequestOf(saved));
                 lock (unfinished)
                     unfinished.Remove(saved);
             });
@@ -86,8 +83,7 @@ internal sealed class RecordRestore(
         {
             retries.Stop.ThrowIfCancellationRequested();
             var roomBytes = Math.Min(StepBytes, RateOf(node, plan));
-            var candidates = node.IsFinalized ? extents : extents.Where(one => one.Partition == first.Partition).Take(LegacyExtentsPerStep);
-            var next = candidates.TakeWhile(extent => (roomBytes -= extent.LengthBytes) + extent.LengthBytes > 0).ToList();
+            var next = extents.TakeWhile(extent => (roomBytes -= extent.LengthBytes) + extent.LengthBytes > 0).ToList();
             // The topic is flagged before it gets a gap, so that a resumed or repeated restore cannot report success.
             if (next.Exists(extent => extent.Pack.Length == 0) && RestoreOrigin.Of(topic.Name, node.Image) is { HasGaps: false } origin)
                 await node.ConfigureAsync([ConfigResource.Topic(topic.Name)], (BackupKeys.OriginKey, $"{origin with { HasGaps = true }}"));
@@ -135,16 +131,7 @@ internal sealed class RecordRestore(
             Partitions = partitions,
             Extents = extents,
         };
-        var response =
-            node.IsFinalized || partitions.Count > 1
-                ? await steps.SendAsync(leader, RpcCalls.RestoreExtents, request)
-                : new()
-                {
-                    LogEndOffsets =
-                    [
-                        (await steps.SendAsync(leader, RpcCalls.AppendRestoredBatches, RequestOf(partitions[0], extents))).LogEndOffset,
-                    ],
-                };
+        var response = await steps.SendAsync(leader, RpcCalls.RestoreExtents, request);
         lock (plan.Report.Items)
         {
             foreach (var (saved, logEndOffset) in partitions.Zip(response.LogEndOffsets))
@@ -158,7 +145,7 @@ internal sealed class RecordRestore(
         return response.Damaged;
     }
 
-    private RestoreLogRequest RequestOf(SavedPartition saved, List<Extent> extents) =>
+    private RestoreLogRequest RequestOf(SavedPartition saved) =>
         new()
         {
             Address = plan.Address,
@@ -166,7 +153,6 @@ internal sealed class RecordRestore(
             SourceId = topic.Saved.Id,
             TargetId = topic.Id,
             Partition = saved,
-            Extents = extents,
             ReservedSchemaId = topic.Saved == plan.Selection.Schemas ? plan.ReservedSchemaId : 0,
         };
 }

@@ -30,8 +30,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     public static async Task<RestorePlan> PlanAsync(BackupContext node, StepSender steps, BackupRequest request)
     {
         var image = await node.FetchImageAsync();
-        if (request.SkipsDamage && !node.IsFinalized)
-            throw new InvalidDataException("--skip-damaged requires a finalized upgrade; run logctl cluster finalize");
+        node.RequireLevel();
         var report = new BackupResponse.RestoreReport();
         var selector = new RestorePointSelector(node, request, report.Notes);
         var (archive, selection) = await selector.ChooseAsync();
@@ -44,7 +43,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         planner.PlanPositions(await steps.ReadGroupOffsetsAsync(image));
         new ClusterPlanner(node, image, plan).Plan();
         plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
-        if (node.IsFinalized && !request.IgnoresDiskSpace)
+        if (!request.IgnoresDiskSpace)
             await planner.CheckSpaceAsync(steps);
         return plan;
     }
@@ -54,8 +53,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         plan.Key = Request.Key.Length > 0 ? Request.Key : node.Config.BackupKey ?? "";
         if ((plan.Key.Length == 0 ? "no key was given" : plan.Archive.FindSignatureFault(Selection.Stored, plan.Key)) is not { } fault)
             return;
-        // Until the upgrade is finalized, this cluster cannot sign its own restore points.
-        if (plan.Key.Length > 0 && !Request.AllowsUnauthenticated && (node.IsFinalized || plan.Archive.Id != node.BackupId))
+        if (plan.Key.Length > 0 && !Request.AllowsUnauthenticated)
             throw new InvalidDataException($"{fault}; check --key-file, or add --allow-unauthenticated if you trust the repository");
         plan.Report.Notes.Add($"Warning: the restore point is unauthenticated, because {fault}.");
     }
@@ -298,8 +296,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     }
 
     private string? FindObstacle(QueueRecord delayQueue) =>
-        !node.IsFinalized ? "the upgrade is not finalized. Run logctl cluster finalize, and restore the queue again with --as"
-        : Selection.TopicsOf(delayQueue).FirstOrDefault(topic => !_saved.ContainsKey(topic)) is { } missing
+        Selection.TopicsOf(delayQueue).FirstOrDefault(topic => !_saved.ContainsKey(topic)) is { } missing
             ? $"the backup excludes the topic {missing}"
         : Selection.TopicsOf(delayQueue).FirstOrDefault(topic => _saved[topic].TimeMs != plan.Point.TimeMs) is { } behind
             ? $"this restore point lacks part of the topic {behind}. Choose an earlier one with --at"

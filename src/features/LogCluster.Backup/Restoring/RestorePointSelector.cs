@@ -25,7 +25,10 @@ internal sealed class RestorePointSelector(BackupContext node, BackupRequest req
     public async Task<(BackupArchive Archive, Selection Selection)> ChooseAsync()
     {
         var archive = await FindArchiveAsync();
-        return (archive, await ChooseAsync(archive));
+        var selection = await ChooseAsync(archive);
+        return selection.Stored.FormatFault is { } fault
+            ? throw new InvalidDataException($"{fault}; first restore it with LogCluster 0.11.0, then finalize and upgrade that cluster")
+            : (archive, selection);
     }
 
     private async Task<Selection> ChooseAsync(BackupArchive archive)

@@ -95,10 +95,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
                 }),
                 new() { Name = MetadataImage.RestoreSourceKey, Value = topic.Source },
                 new() { Name = MetadataImage.RestoreIncompleteKey, Value = "true" },
+                new() { Name = BackupKeys.OriginKey, Value = topic.Source },
             ],
         };
-        if (node.IsFinalized)
-            wanted.Configs.Add(new() { Name = BackupKeys.OriginKey, Value = topic.Source });
         var result = (await node.Controller.CreateTopicsAsync(new() { Topics = [wanted] })).Topics[0];
         // A broker takes no replicas while it restarts.
         if (result.ErrorCode == ErrorCode.InvalidReplicationFactor)
@@ -168,7 +167,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         };
         var result = await node.Controller.RestoreMetadataAsync(request, node.Image);
         if (result.Code == ErrorCode.UnsupportedVersion)
-            throw new InvalidDataException("the controller runs Apache Kafka, or a version without backups");
+            throw new InvalidDataException("the controller runs Apache Kafka; migrate it to LogCluster");
         BackupContext.Check(result.Code, result.Error?.Message);
         await node.FetchImageAsync();
     }

@@ -138,8 +138,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
 
         Maintenance.OnWritten(newest, point);
         again.ForEach(done => _copyAgain.TryDequeue(out _));
-        if (epoch.IsFinalized)
-            await _writer.MarkSignedAsync(epoch.Archive, epoch.SigningKey);
+        await _writer.MarkSignedAsync(epoch.Archive, epoch.SigningKey);
         if (requestedCount > _servedCount && point.CompleteMs == point.TimeMs && await Maintenance.CheckNewestAsync(epoch))
             Volatile.Write(ref _servedCount, requestedCount);
         node.Log.LogBackupPointWritten(point.Topics.Count, epoch.Archive.Repository, new Duration(node.Time.GetElapsedTime(startedAt)));

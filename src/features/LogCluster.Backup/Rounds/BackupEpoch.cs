@@ -34,9 +34,6 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
 
     public long Number => number;
 
-    /// <summary>Whether this epoch writes the format of release 0.11.</summary>
-    public bool IsFinalized { get; } = node.IsFinalized;
-
     /// <summary>The newest restore point; empty for a new backup.</summary>
     public RestorePoint Newest => _head.Point;
 
@@ -69,6 +66,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     public static async Task<BackupEpoch> BeginAsync(BackupContext node, BackupWriter writer, BackupEpoch? previous)
     {
         await node.FetchImageAsync();
+        node.RequireLevel();
         if (node.BackupId.Length == 0)
             await ChooseIdAsync();
         var (address, candidates) = (node.Address, CandidatesOf(node));
@@ -96,6 +94,7 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             point = newest?.Point ?? new();
         }
 
+        RequireContinuable(newest);
         if (writer.IsForeign(point))
         {
             await ChooseIdAsync();
@@ -120,24 +119,30 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
                     ? previous._head
                     : new(newest?.Name, point, node.Time.MonotonicMs() - gapMs),
             _candidates = candidates,
-            _roundCount = node.IsFinalized ? node.NextRandom(FirstRoundMax) : 0,
+            _roundCount = node.NextRandom(FirstRoundMax),
         };
         epoch.OnListed(names);
-        if (epoch.IsFinalized)
-            await writer.RegisterAsync(point);
+        await writer.RegisterAsync(point);
         return epoch;
 
         Task ChooseIdAsync() => node.ConfigureAsync([ConfigResource.AllBrokers], (MetadataImageRecords.BackupIdKey, $"{node.NewId()}"));
+    }
+
+    /// <summary>Throws <see cref="InvalidDataException"/> if a backup ends with a restore point in an unsupported format.</summary>
+    public static void RequireContinuable(StoredPoint? newest)
+    {
+        if (newest?.FormatFault is { } fault)
+            throw new InvalidDataException(
+                $"{fault}; first run logctl cluster finalize --execute and logctl backup now on LogCluster 0.11.0, "
+                    + "or use another repository: logctl backup start ADDRESS"
+            );
     }
 
     /// <summary>
     /// Returns whether no other broker can have been the coordinator since this epoch started. Otherwise a briefly fenced broker would
     /// write restore points that sort before its successor's. Every change of a broker replaces its image object.
     /// </summary>
-    public bool IsCurrent() =>
-        node.IsCoordinator
-        && IsFinalized == node.IsFinalized
-        && CandidatesOf(node).SequenceEqual(_candidates, ReferenceEqualityComparer.Instance);
+    public bool IsCurrent() => node.IsCoordinator && CandidatesOf(node).SequenceEqual(_candidates, ReferenceEqualityComparer.Instance);
 
     /// <summary>
     /// Returns whether the epoch can continue. It cannot if the repository has lost the newest restore point, or if another writer has
@@ -175,12 +180,11 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
             Invariant.Check(ObjectsOf(point).Except(ObjectsOf(previous), StringComparer.Ordinal).All(name => RoundId.Of(name) == round));
         if (point.Topics.TrueForAll(topic => topic.TimeMs == point.TimeMs))
             (point.CompleteMs, point.PinnedTimes) = (point.TimeMs, isRequested ? [point.TimeMs] : []);
-        if (IsFinalized)
-            (point.Writer, point.CopyId, point.PinnedFromEpoch) = (
-                $"{writer.Id}",
-                writer.CopyId,
-                previous.PinnedFromEpoch > 0 ? previous.PinnedFromEpoch : number
-            );
+        (point.Writer, point.CopyId, point.PinnedFromEpoch) = (
+            $"{writer.Id}",
+            writer.CopyId,
+            previous.PinnedFromEpoch > 0 ? previous.PinnedFromEpoch : number
+        );
         var firstStep = previous.ClockSteps.FindLastIndex(step => !OldestRound.IsBefore(new(step.Epoch, step.Number)));
         point.ClockSteps = [.. previous.ClockSteps.Skip(firstStep)];
         if (written is not null && point.TimeMs - _head.WallClockAt(monotonicMs) is var jumpMs && Math.Abs(jumpMs) > ClockStepMinMs)

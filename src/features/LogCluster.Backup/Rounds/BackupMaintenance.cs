@@ -129,7 +129,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         var settled = isStalled && monotonicMs - _stall?.SinceMs >= RetryMs ? _stall!.Value.Round : null;
         if (isStalled && (_stall is null || settled is not null))
             _stall = (epoch.NextRound(), monotonicMs);
-        var repackRound = isStalled || !epoch.IsFinalized ? null : _repackRound = epoch.NextRound();
+        var repackRound = isStalled ? null : _repackRound = epoch.NextRound();
         var limit = isStalled ? _repackRound : null;
         var retention = new PointRetention(newest, epoch.SteadyMs, retentionMs, node.Failpoints.DayMs);
         Running = node.Runtime.Loops.RunAsync("backup maintenance", async () =>

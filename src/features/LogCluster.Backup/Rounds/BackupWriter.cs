@@ -45,8 +45,8 @@ internal sealed class BackupWriter(BackupContext node)
     }
 
     /// <summary>
-    /// Returns the key that has signed this cluster's newest restore point. Null if that restore point is unsigned, as before the upgrade
-    /// is finalized, or if its key was replaced before this process used it.
+    /// Returns the key that has signed this cluster's newest restore point. Null if that restore point is unsigned, or if its key
+    /// was replaced before this process used it.
     /// </summary>
     public string? FindSigningKey(BackupArchive archive) =>
         Array.Find([node.Config.BackupKey ?? "", _lastKey], key =>
@@ -55,7 +55,7 @@ internal sealed class BackupWriter(BackupContext node)
 
     /// <summary>Records that a directory contains restore points. A bucket needs no such record, because it cannot be unmounted.</summary>
     public Task MarkInitializedAsync(string address, BackupArchive archive) =>
-        !node.IsFinalized || BucketAddress.Parse(address, "").S3 is not null || IsInitialized(address, archive)
+        BucketAddress.Parse(address, "").S3 is not null || IsInitialized(address, archive)
             ? Task.CompletedTask
             : node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.InitializedKey, $"{address}/{archive.Id}"));
 

@@ -18,7 +18,7 @@ namespace LogCluster.Backup.Rounds;
 /// Consumers commit offsets only after their output is committed. The end offsets of step 3 therefore include the output for every offset
 /// that step 1 has read.
 /// Commits are paused while the committed offsets and the ends are read, after the markers of earlier commits. So a transaction is entirely
-/// inside the restore point or entirely outside. Brokers of 0.10.0 cannot pause, so this requires a finalized cluster.
+/// inside the restore point or entirely outside.
 /// To keep the pause short, all offsets are read before it, and only the groups that transactions have changed are read again.
 /// Queue states are read again only if AMQP transactions are in use.
 /// A topic whose leaders fail gets a problem, and keeps its former marks. Any other failure throws.
@@ -32,7 +32,6 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
 
     /// <summary>Both marks must select the same topics, even if the patterns change between them.</summary>
     private readonly NodeConfig _config = node.Config;
-    private readonly bool _isFiltered = node.IsFinalized;
     private bool _hasProgress;
 
     /// <summary>Returns the restore point, which lacks the new records, and the metadata that belongs to it.</summary>
@@ -45,7 +44,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         await ReadQueuesAsync(first);
 
         var (second, unmarked) = (first, stuck);
-        var pauses = node.IsFinalized && node.Failpoints.PausesCommits;
+        var pauses = node.Failpoints.PausesCommits;
         var unpaused = pauses ? await steps.ReadGroupOffsetsAsync(first, since: new()) : new();
         if (pauses)
             unmarked = ByTopic(await pause.RunAsync(first, [.. stuck.Select(topic => topic.Key)], CaptureAsync));
@@ -147,7 +146,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
         var known = _point.Topics.ToDictionary(topic => topic.Id);
         var selected = image
             .Topics.Values.Where(topic => BackupKeys.Covers(topic, image))
-            .ToLookup(topic => !_isFiltered || BackupKeys.Selects(topic.Name, _config));
+            .ToLookup(topic => BackupKeys.Selects(topic.Name, _config));
         (_point.Topics, _point.ExcludedCount) = ([], selected[false].Count());
         foreach (var topic in selected[true])
         {

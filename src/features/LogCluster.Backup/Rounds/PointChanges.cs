@@ -17,7 +17,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
         next.Losses.AddRange(previous.Losses);
         foreach (var (before, after) in previous.Topics.Join(next.Topics, one => one.Id, one => one.Id, (one, other) => (one, other)))
             Compare(before, after, steadyMs);
-        if (Math.Max(previous.UserHashes.Except(next.UserHashes).Count(), previous.UserCount - next.UserCount) is > 0 and var count)
+        if (previous.UserHashes.Except(next.UserHashes).Count() is > 0 and var count)
             next.Losses.Add(new() { Text = $"Deleted: {Plural.Of(count, "user")}", TimeMs = previous.TimeMs });
         var exchanges = _before
             .Exchanges.Where(one => one is { IsDurable: true, IsAutoDelete: false })

@@ -52,9 +52,6 @@ public sealed class BackupContext
     /// <summary>The repository address; empty while the backup is disabled.</summary>
     internal string Address => Config.BackupUrl ?? "";
 
-    /// <summary>Whether all nodes understand the backup format and the calls that release 0.11 has added.</summary>
-    internal bool IsFinalized => Image.IsFinalizedAt(ReleaseLevel.V011);
-
     internal TimeProvider Time => Runtime.Time;
 
     internal ILogger Log => Runtime.Logging.Of(LogArea.Storage);
@@ -70,8 +67,15 @@ public sealed class BackupContext
     internal string BackupId =>
         Config.BackupId is { } id && Image.ConfigsOf(ConfigResource.AllBrokers).ContainsKey(MetadataImageRecords.BackupIdKey) ? id : "";
 
-    /// <summary>Returns whether the include and exclude patterns select a topic. Older brokers would not release an excluded log.</summary>
-    internal bool Selects(string topic) => !IsFinalized || BackupKeys.Selects(topic, Config);
+    /// <summary>Returns whether the include and exclude patterns select a topic.</summary>
+    internal bool Selects(string topic) => BackupKeys.Selects(topic, Config);
+
+    /// <summary>Throws <see cref="InvalidDataException"/> with the remedy while the migration from Apache Kafka is incomplete.</summary>
+    internal void RequireLevel()
+    {
+        if (Image.FindObstacle(ReleaseLevel.V011) is { } obstacle)
+            throw new InvalidDataException(obstacle);
+    }
 
     internal Uuid NewId()
     {

@@ -14,10 +14,6 @@ internal sealed class CoordinatorSteps(BackupContext node)
     private static readonly TimeSpan MarkerPause = TimeSpan.FromMilliseconds(2);
     private static readonly TimeSpan MarkerTimeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>Returns the committed offsets in one partition of <c>__consumer_offsets</c>.</summary>
-    public async Task<SavedOffsetList> ReadGroupOffsetsAsync(int shard) =>
-        new() { Positions = (await ReadGroupOffsetsAsync(shard, markerOffset: -1)).Positions };
-
     private async Task<GroupOffsetsResponse> ReadGroupOffsetsAsync(int shard, long markerOffset)
     {
         var listed = await node.Groups.ListPositionsAsync(shard, markerOffset) ?? throw NotReady(SystemTopic.Offsets, shard);

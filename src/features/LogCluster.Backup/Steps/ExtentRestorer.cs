@@ -57,25 +57,6 @@ internal sealed class ExtentRestorer(BackupContext node)
         return response;
     }
 
-    /// <summary>Serves the single-partition step of 0.10.0, which reports damage as an error.</summary>
-    public async Task<RestoreLogResponse> AppendAsync(RestoreLogRequest request)
-    {
-        var response = await AppendAsync(
-            new RestoreExtentsRequest
-            {
-                Address = request.Address,
-                BackupId = request.BackupId,
-                SourceId = request.SourceId,
-                TargetId = request.TargetId,
-                Partitions = [request.Partition],
-                Extents = request.Extents,
-            }
-        );
-        return response.Damaged is [var first, ..]
-            ? throw new InvalidDataException(first.Problem)
-            : new() { LogEndOffset = response.LogEndOffsets[0] };
-    }
-
     /// <summary>Returns the free space of each log directory, less the headroom for other topics.</summary>
     public DiskSpaceResponse DescribeSpace() =>
         new()

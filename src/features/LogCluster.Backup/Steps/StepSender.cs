@@ -62,11 +62,9 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
 
     /// <summary>Reads the committed offsets of all groups.</summary>
     public async Task<List<RestorePoint.SavedPosition>> ReadGroupOffsetsAsync(MetadataImage image) =>
-        node.IsFinalized
-            ? (await ReadGroupOffsetsAsync(image, since: new())).Positions
-            : [.. (await SendToShardsAsync(SystemTopic.Offsets, image, RpcCalls.ReadGroupOffsets)).SelectMany(list => list.Positions)];
+        (await ReadGroupOffsetsAsync(image, since: new())).Positions;
 
-    /// <summary>Reads the committed offsets of the groups that transactions have changed. It requires a finalized cluster.</summary>
+    /// <summary>Reads the committed offsets of the groups that transactions have changed.</summary>
     /// <param name="since">An earlier response from the same leaders. An empty response selects all groups.</param>
     public async Task<GroupOffsetsResponse> ReadGroupOffsetsAsync(MetadataImage image, GroupOffsetsResponse since)
     {
@@ -97,7 +95,7 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         throw result.Code switch
         {
             ErrorCode.InvalidRequest or ErrorCode.MessageTooLarge => new InvalidDataException(result.Error.Message),
-            ErrorCode.UnsupportedVersion => new IOException($"broker {broker} runs Apache Kafka, or a version without backups"),
+            ErrorCode.UnsupportedVersion => new IOException($"broker {broker} runs Apache Kafka; migrate it to LogCluster"),
             _ => (Exception)new IOException(result.Error.Message),
         };
     }

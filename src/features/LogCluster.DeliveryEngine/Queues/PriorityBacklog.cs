@@ -170,8 +170,8 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     }
 
     /// <summary>
-    /// Moves the cursor past the record, and so past all earlier ones of its priority, which a former leader had opened too. Release 0.10.0
-    /// reads only that form. If the earlier records are too many, or were skipped by selectors, they stay in the backlog instead.
+    /// Moves the cursor past the record, and so past all earlier ones of its priority, which a former leader had opened too.
+    /// If the earlier records are too many, or were skipped by selectors, they stay in the backlog instead.
     /// </summary>
     public override void Finish(StateRange done)
     {

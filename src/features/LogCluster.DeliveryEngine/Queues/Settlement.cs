@@ -15,10 +15,10 @@ public enum Settlement : sbyte
     /// <summary>The log no longer has it.</summary>
     Missing,
 
-    /// <summary>It goes back as a redelivery, but no attempt has failed. Release 0.9.0 does not know this.</summary>
+    /// <summary>It goes back as a redelivery, but no attempt has failed.</summary>
     Returned,
 
-    /// <summary>It has expired if its own TTL has passed, and is otherwise rejected. Release 0.10.0 does not know this.</summary>
+    /// <summary>It has expired if its own TTL has passed, and is otherwise rejected.</summary>
     Undeliverable,
 }
 

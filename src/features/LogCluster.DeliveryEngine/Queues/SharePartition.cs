@@ -6,7 +6,6 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Replication.InSync;
-using LogCluster.Rules;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
@@ -435,12 +434,11 @@ public sealed class SharePartition : IOffsetWaiter
         var settings = window.Settings;
         _wasConsumed |= window.Consumers.Exist;
         var reason = window.Dead.WaitingCount + window.Dead.RoutedCount > 0 ? WaitReason : null;
-        var coded = _services.Image.IsFinalizedAt(ReleaseLevel.V011) ? reason : null;
         return new()
         {
             WaitReason = reason is null ? "" : Excerpt.Of(reason.Text),
-            WaitCode = coded?.Code ?? WaitCode.Other,
-            WaitTopic = coded?.Topic ?? "",
+            WaitCode = reason?.Code ?? WaitCode.Other,
+            WaitTopic = reason?.Topic ?? "",
             IsConsumed = window.Consumers.Exist || settings.ForwardsAll,
             WaitsForExpiry = !_wasConsumed && settings.RoutesDeadLetters && Math.Min(settings.TtlMs, window.NextExpiryMs) != long.MaxValue,
         };

@@ -3,7 +3,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.DeliveryEngine.Shipping;
 
-/// <summary>The wait reasons that have a code. Until an upgrade from 0.10.0 is finalized, tools also match their text.</summary>
+/// <summary>The wait reasons that have a code.</summary>
 public static class WaitReasons
 {
     public static WaitReason Unroutable { get; } =
@@ -19,7 +19,7 @@ public static class WaitReasons
         new(WaitCode.PermissionDenied, $"its source is not read, because its owner {denial}");
 
     public static WaitReason DeadLettersDenied(string? denial) =>
-        new(WaitCode.PermissionDenied, $"its dead letters have lost a right: {denial}");
+        new(WaitCode.PermissionDenied, $"its dead letters lack a permission: {denial}");
 
     // The remaining reasons concern a topic. Complete them with ForTarget or ForDeadLetterTopic.
     public static WaitReason Missing { get; } = new(WaitCode.TopicMissing, "does not exist");

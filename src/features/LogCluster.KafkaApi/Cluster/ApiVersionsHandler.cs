@@ -14,7 +14,7 @@ namespace LogCluster.KafkaApi.Cluster;
 /// ApiVersions 0-5: the APIs of this listener, and the feature levels. <see cref="ApiTable"/> answers higher versions. From version 3 on
 /// the client must name its software in a form that suits metrics (KIP-511). From 5 on it may name the node that it expects (KIP-1242).
 /// </summary>
-/// <param name="version">Of this binary. Without one the node responds as release 0.9.0 does.</param>
+/// <param name="version">The version of this binary.</param>
 public sealed class ApiVersionsHandler(
     MetadataCache metadata,
     RaftDriver raft,
@@ -35,10 +35,11 @@ public sealed class ApiVersionsHandler(
         if (request.ClusterId is not null && !isController && (request.ClusterId, request.NodeId) != (clusterId, self.Value))
             return new(new ApiVersionsResponse { ErrorCode = ErrorCode.RebootstrapRequired });
         var image = metadata.Current;
-        var showsOwn = request.WantsProgram && version.Length > 0;
-        var supported = showsOwn ? SupportedFeatures.WithOwn : SupportedFeatures.All;
+        var supported = request.WantsProgram ? SupportedFeatures.WithOwn : SupportedFeatures.All;
         var finalized =
-            showsOwn && image.OwnLevel > 0 ? Finalized(image).SetItem(SupportedFeatures.Own.Name, image.OwnLevel) : Finalized(image);
+            request.WantsProgram && image.OwnLevel > 0
+                ? Finalized(image).SetItem(SupportedFeatures.Own.Name, image.OwnLevel)
+                : Finalized(image);
         return new(
             new ApiVersionsResponse
             {

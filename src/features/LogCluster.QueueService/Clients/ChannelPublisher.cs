@@ -7,7 +7,6 @@ using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 using LogCluster.QueueService.Transactions;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -177,7 +176,6 @@ internal sealed class ChannelPublisher
     /// <summary>Returns whether the transaction is one batch of several messages, for a queue that rejects none of them.</summary>
     private bool IsSingleWrite() =>
         _transaction is [{ Queues: [{ IsInMemory: false, IsDelayQueue: false } queue] }, _, ..]
-        && Node.Image.IsFinalizedAt(ReleaseLevel.V011)
         && queue.PartitionCount(Node.Image) == 1
         && queue.Options.Overflow is not (Overflow.Reject or Overflow.RejectAndDeadLetter)
         && _transaction.TrueForAll(routed => routed is { Queues: [var target], Replies: null } && target.Id == queue.Id)

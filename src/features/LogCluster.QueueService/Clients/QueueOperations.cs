@@ -7,7 +7,6 @@ using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -226,13 +225,9 @@ internal sealed class QueueOperations(ClientSession session)
         arguments.Check(described, QueueBehavior.OfNewQueue(Node));
         if (arguments.IsAutoCreated && !AutoCreatedQueues.IsValidName(name))
             throw AmqpException.Precondition($"cannot create {described}: its name has a line break, or more than 251 bytes");
-        if (
-            arguments.IsAutoCreated
-            && (IsTemporary(request) || arguments.Topic is not null || isGenerated || !Node.Image.IsFinalizedAt(ReleaseLevel.V011))
-        )
+        if (arguments.IsAutoCreated && (IsTemporary(request) || arguments.Topic is not null || isGenerated))
             throw AmqpException.Precondition(
-                $"invalid arg '{AutoCreatedQueues.Argument}' for {described}: "
-                    + "it requires a named, durable queue without x-topic, and a finalized upgrade"
+                $"invalid arg '{AutoCreatedQueues.Argument}' for {described}: it requires a named, durable queue without x-topic"
             );
         if (arguments.IsQuorum && (!request.Durable || request.Exclusive || request.AutoDelete || isGenerated))
             throw AmqpException.Precondition(
@@ -245,7 +240,7 @@ internal sealed class QueueOperations(ClientSession session)
         CheckArguments(name, request);
         if (request.Exclusive)
             session.ExclusiveQueues.Add(name);
-        var hasSuffix = !IsInMemory(request) && await MayAddSuffixAsync();
+        var hasSuffix = !IsInMemory(request);
         var result = await session.ChangeAsync(Plan(name, request, ResourceOf(mustHash: false)));
         if (result.NameCollides)
             result = await session.ChangeAsync(Plan(name, request, ResourceOf(mustHash: true)));
@@ -261,18 +256,6 @@ internal sealed class QueueOperations(ClientSession session)
     private static bool IsTemporary(QueueRequest request) => request.Exclusive || (request.AutoDelete && !request.Durable);
 
     private static bool IsInMemory(QueueRequest request) => IsTemporary(request) && new QueueArguments(request.Arguments).Topic is null;
-
-    /// <summary>
-    /// Returns whether a new queue's topic may have the name suffix. A 0.9.0 broker would check ACLs on the suffixed name, and miss both
-    /// grants and denials.
-    /// </summary>
-    private async Task<bool> MayAddSuffixAsync()
-    {
-        if (Node.Authorizer.Policy is null)
-            return true;
-        var old = await session.Waits.RetryAsync(session.QueueFrontend.Links.TryFindFirstReleaseAsync, "the other brokers");
-        return old.Count == 0;
-    }
 
     /// <summary>Builds the record of a new queue: chooses its storage and checks the required permissions.</summary>
     private QueueRecord Plan(string name, QueueRequest request, string resource)

@@ -5,7 +5,6 @@ using LogCluster.Node.Authorization;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
-using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Clients;
 
@@ -32,7 +31,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// <summary>Returns the stored <see cref="RouteOwner"/> for a declaration of this client; empty without an authorizer.</summary>
     /// <param name="isUnderPermission">Whether RabbitMQ permissions alone allow the declaration.</param>
     public string AsOwner(bool isUnderPermission) =>
-        isUnderPermission && node.Authorizer.Policy is not null && node.Image.IsFinalizedAt(ReleaseLevel.V011)
+        isUnderPermission && node.Authorizer.Policy is not null
             ? RouteOwner.ForVirtualHost(caller)
             : $"{StandingWork.AsOwner(caller, node.Authorizer.Policy is not null)}";
 

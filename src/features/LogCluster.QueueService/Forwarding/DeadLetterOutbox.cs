@@ -101,7 +101,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>Adds a letter to the list. Returns false if it belongs in the tail.</summary>
     public bool TryList(long offset)
     {
-        if (_tail.Count > 0 || (router.MayUseTails && IsStuck && state.Offsets.Count >= LettersPerBatch))
+        if (_tail.Count > 0 || (IsStuck && state.Offsets.Count >= LettersPerBatch))
             return false;
         if (IsEmpty)
             _progressMs = Node.MonotonicMs;
@@ -151,15 +151,14 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         });
     }
 
-    /// <param name="listedElsewhere">The letters of its tail that another outbox lists.</param>
-    public void Describe(DeclaredNotes notes, IEnumerable<long> listedElsewhere)
+    public void Describe(DeclaredNotes notes)
     {
         notes.Outboxes.Add(
             new()
             {
                 Queue = state.Queue,
                 Partition = state.Partition,
-                Offsets = [.. state.Offsets, .. listedElsewhere],
+                Offsets = [.. state.Offsets],
                 SentCount = state.SentCount,
                 TopicId = state.TopicId,
                 ProducerId = state.ProducerId,

@@ -3,7 +3,6 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Shipping;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
@@ -91,9 +90,6 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// <summary>The memory charge of in-flight batches.</summary>
     public MemoryCharge BatchMemory { get; } = new(services.Node.Budgets.Queues.ShareOf(queue.MemoryUser));
 
-    /// <summary>Whether outboxes may use tails. Release 0.9.0 would resend those letters, so this requires a finalized upgrade.</summary>
-    public bool MayUseTails => Node.Image.OwnLevel >= FeatureLevels.OutboxTailsOwnLevel;
-
     private AmqpContext Node => services.Node;
 
     private ForwardingRoute Route => new(queue, services.Topology.OptionsOf(queue.Id) ?? queue.Options, services.Topology, Node);
@@ -101,10 +97,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     /// <summary>The number of entries in outboxes that are not stuck.</summary>
     private int MovingCount => _outboxes.Values.Sum(outbox => outbox.IsStuck ? 0 : outbox.Listed.Count);
 
-    /// <summary>
-    /// The number of additional entries that the outboxes may list. Without tails a stuck outbox counts too, and may stop the routing.
-    /// </summary>
-    private int Room => MovingEntriesMax - (MayUseTails ? MovingCount : _outboxes.Values.Sum(outbox => outbox.Listed.Count));
+    /// <summary>The number of additional entries that the outboxes may list.</summary>
+    private int Room => MovingEntriesMax - MovingCount;
 
     /// <summary>Restores the previous leader's outboxes, omitting letters discarded by a reset or a truncation.</summary>
     public void Attach(DeliveryWindow window)
@@ -289,9 +283,6 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         ReportObstacle();
         TakeLetters();
-        // The end of an upgrade makes room, and sends no signal.
-        if (Room <= 0 && !MayUseTails)
-            dueMs = Math.Min(dueMs, Node.MonotonicMs + MetadataCheckMs);
         return Math.Min(dueMs, NextRouteMs());
     }
 
@@ -435,12 +426,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         if (IsEmpty)
             return;
         var listed = _outboxes.Values.SelectMany(outbox => outbox.Listed).Distinct().ToList();
-        var alsoInTails = (from offset in listed from outbox in _letters[offset].Tails ?? [] select (outbox, offset)).ToLookup(
-            entry => entry.outbox,
-            entry => entry.offset
-        );
         foreach (var outbox in _outboxes.Values.Where(outbox => !outbox.IsEmpty))
-            outbox.Describe(notes, alsoInTails[outbox]);
+            outbox.Describe(notes);
         var rejected = _denied.Concat(_unrouted).Where(offset => _letters[offset].Reason == DeathReason.Rejected);
         foreach (var offset in listed.Concat(rejected))
             notes.Letters.Add(new() { Offset = offset, Reason = DeadRecords.StoredNumberOf(_letters[offset].Reason) });

@@ -186,10 +186,7 @@ internal sealed class QueueLeader
             await HandleAsync(command);
     }
 
-    /// <summary>
-    /// Gathers commands until each channel that the live nodes name has sent its state, or the time is over. A node of release 0.9.0 does
-    /// not respond.
-    /// </summary>
+    /// <summary>Gathers commands until each channel that the live nodes name has sent its state, or the time is over.</summary>
     private async Task<List<Command>> WaitForChannelsAsync()
     {
         var endMs = _node.MonotonicMs + TakeoverMs;

@@ -82,26 +82,6 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     /// <inheritdoc cref="PeerLink.RunsKafka"/>
     public bool RunsKafka(NodeId broker) => broker != node.Self && PeerOf(broker).RunsKafka;
 
-    /// <summary>Returns the live brokers that run release 0.9.0, or null if any broker's software cannot be determined.</summary>
-    public async Task<List<NodeId>?> TryFindFirstReleaseAsync()
-    {
-        var found = new List<NodeId>();
-        try
-        {
-            foreach (var broker in node.Image.Brokers.Keys.Where(broker => broker != node.Self && node.IsLive(broker)))
-            {
-                if (await PeerOf(broker).RunsFirstReleaseAsync())
-                    found.Add(broker);
-            }
-        }
-        catch (IOException)
-        {
-            return null;
-        }
-
-        return found;
-    }
-
     /// <summary>Fails all pending calls.</summary>
     public void Stop() => EndCalls(_ => true);
 

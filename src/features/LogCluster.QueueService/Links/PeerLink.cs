@@ -44,9 +44,6 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     private long _kafkaEpoch = -1;
     private long _logClusterEpoch = -1;
 
-    /// <summary>Whether the peer reported its version in that broker epoch. Release 0.9.0 does not.</summary>
-    private volatile bool _statesVersion;
-
     /// <summary>Counts the encoded messages that wait for a frame.</summary>
     public MemoryBudget Backlog { get; } = new("link", Knob.Of(4 << 20, min: 16 << 10, name: "LinkBacklogBytes"));
 
@@ -69,9 +66,6 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     /// Whether the peer must be notified of a break, even by an empty frame. A peer that has sent something may be awaiting a lost message.
     /// </summary>
     private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
-
-    /// <summary>Whether the peer runs release 0.9.0. Throws <see cref="IOException"/> if that cannot be determined.</summary>
-    public async Task<bool> RunsFirstReleaseAsync() => await RunsLogClusterAsync() && !_statesVersion;
 
     public void Send(LinkFrame.Entry entry)
     {
@@ -195,7 +189,6 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         var program = NodeSoftware.Of(response.Body) ?? throw new IOException($"Broker {peer} does not report which software it runs.");
         if (!program.IsKafka)
         {
-            _statesVersion = response.Body.LogClusterVersion.Length > 0;
             Volatile.Write(ref _logClusterEpoch, epoch);
             return true;
         }

@@ -60,7 +60,12 @@ public sealed class ClientLogin
 
     private bool HasCertificate => !Connection.NeedsLogin && Connection.Caller.Principal != Principal.Anonymous;
 
-    public bool IsFinalizedAt(ReleaseLevel level) => _node.Image.IsFinalizedAt(level);
+    /// <summary>Throws <see cref="AmqpException"/> with the remedy unless the cluster has the level that a protocol requires.</summary>
+    public void Require(ReleaseLevel level, string protocol)
+    {
+        if (_node.Image.FindObstacle(level) is { } obstacle)
+            throw new AmqpException(ReplyCode.NotAllowed, $"{protocol} is unavailable, because {obstacle}");
+    }
 
     /// <summary>Sends handshake frames.</summary>
     public async Task SendAsync(Action<WireWriter> write)

@@ -8,7 +8,7 @@ namespace LogCluster.QueueService.Topologies;
 /// <summary>
 /// Maps queue and exchange names to the topic and group names used in storage and ACLs. A legal name only gets its virtual host's prefix;
 /// other names are sanitized and get a hash. No name maps to a system topic or into another virtual host's prefix. A queue's topic and
-/// group also have a suffix, unless release 0.9.0 created them.
+/// group also have a suffix, except for the oldest queues of an upgraded cluster.
 /// </summary>
 internal static class ResourceNames
 {
@@ -44,8 +44,7 @@ internal static class ResourceNames
     }
 
     /// <summary>
-    /// Returns a queue's ACL name, without what <see cref="OfQueue"/> added. It is derived and not stored, because release 0.9.0 drops the
-    /// fields that it does not know when it rewrites a record.
+    /// Returns a queue's ACL name, without what <see cref="OfQueue"/> added.
     /// </summary>
     public static string InAcls(QueueRecord queue)
     {

@@ -31,8 +31,7 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
     public Task Requests { get; private set; } = Task.CompletedTask;
 
     /// <summary>Rolls the segments that this node or its followers need uploaded.</summary>
-    /// <param name="mayAskLeaders">Whether all brokers support <see cref="RpcCalls.UploadEarly"/>.</param>
-    public void Run(IEnumerable<TierMaintenance> usable, List<LogDirectory> lowOnSpace, bool mayAskLeaders)
+    public void Run(IEnumerable<TierMaintenance> usable, List<LogDirectory> lowOnSpace)
     {
         var logs = usable.Where(log => log.Remote.Replica.Log.Config.Tier is { IsCopyDisabled: false }).ToList();
         foreach (
@@ -53,7 +52,7 @@ internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter route
             waiting.AddRange(local.Where(log => log.AwaitsCopy && !log.Remote.Replica.IsLeader));
         }
 
-        if (mayAskLeaders && waiting.Count > 0 && Requests.IsCompleted && runtime.Time.MonotonicMs() >= _requestDueMs)
+        if (waiting.Count > 0 && Requests.IsCompleted && runtime.Time.MonotonicMs() >= _requestDueMs)
             (_requestDueMs, Requests) = (runtime.Time.MonotonicMs() + RequestIntervalMs, AskLeadersAsync(waiting));
     }
 

@@ -10,7 +10,6 @@ using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
-using LogCluster.Rules;
 using LogCluster.Storage;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
@@ -116,7 +115,7 @@ public sealed class RemoteLogManager(
                 await pass;
             if (services.Identity.IsVerified)
             {
-                _early.Run(_logs.Where(IsUsable), lowOnSpace, _image.IsFinalizedAt(ReleaseLevel.V011));
+                _early.Run(_logs.Where(IsUsable), lowOnSpace);
                 StartTransfers();
                 StartConfirmations();
                 StartProbes();

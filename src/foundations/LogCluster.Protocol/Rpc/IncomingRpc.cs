@@ -1,6 +1,6 @@
 namespace LogCluster.Protocol.Rpc;
 
-/// <summary>An internal call inside a Kafka request, in the envelope or in legacy fields. Valid as long as the request buffer.</summary>
+/// <summary>An internal call inside a Kafka request, in the envelope or as a link frame. Valid as long as the request buffer.</summary>
 public sealed class IncomingRpc
 {
     private readonly IRequest _carrier;
@@ -15,20 +15,22 @@ public sealed class IncomingRpc
     {
         if (request is DescribeClusterRequest { Rpc.IsEmpty: false } carrier)
             return VersionPrefix.Decode<RpcEnvelope>(carrier.Rpc) is { } envelope ? new(envelope.Call, request, envelope) : null;
-        return LegacyFields.FindCall(request) is { } id ? new(id, request, envelope: null) : null;
+        return request is ReadShareGroupStateSummaryRequest { AmqpFrame.IsEmpty: false }
+            ? new(RpcId.SendLinkFrame, request, envelope: null)
+            : null;
     }
 
     /// <summary>Decodes the request and the sender's metadata offset. The request is null if it is malformed.</summary>
     public (IMessage? Request, long MetadataOffset) ReadRequest(RpcCall call) =>
         _envelope is null
-            ? LegacyFields.ReadRequest(Id, _carrier)
+            ? (new LinkFrameRequest { Frame = ((ReadShareGroupStateSummaryRequest)_carrier).AmqpFrame }, 0)
             : (call.DecodeRequest(_envelope.Body.ToArray()), _envelope.MetadataOffset);
 
     /// <summary>Returns the Kafka response that carries a result, in the encoding of the request.</summary>
     public IMessage WriteResponse(RpcResult<IMessage> result)
     {
         if (_envelope is null)
-            return LegacyFields.WriteResponse(Id, _carrier, result);
+            return new ReadShareGroupStateSummaryResponse { TookAmqpFrame = result.Response is LinkFrameResponse { IsAccepted: true } };
         var reply = new RpcReply
         {
             ErrorCode = result.Code,

@@ -35,6 +35,30 @@ public sealed class RpcCall<TRequest, TResponse>(
     where TRequest : class, IMessage<TRequest>
     where TResponse : class, IMessage<TResponse>
 {
+    /// <summary>Returns the Kafka request that carries this call in an envelope.</summary>
+    /// <param name="metadataOffset">The sender has applied the cluster metadata below this offset; 0 from a tool.</param>
+    public DescribeClusterRequest WriteRequest(TRequest request, long metadataOffset = 0) =>
+        new()
+        {
+            Rpc = VersionPrefix.Encode(
+                new RpcEnvelope
+                {
+                    Call = Id,
+                    MetadataOffset = metadataOffset,
+                    Body = VersionPrefix.Encode(request),
+                }
+            ),
+        };
+
+    /// <summary>Copies the result out of a Kafka response. Errors, besides the handler's: <see cref="RpcClient.Unsupported"/>.</summary>
+    public RpcResult<TResponse> ReadResponse(DescribeClusterResponse carrier) =>
+        VersionPrefix.Decode<RpcReply>(carrier.Rpc.ToArray()) switch
+        {
+            { ErrorCode: not ErrorCode.None } failed => new Fault(failed.ErrorCode, failed.ErrorMessage),
+            { } reply when VersionPrefix.Decode<TResponse>(reply.Body) is { } response => new RpcResult<TResponse>(response),
+            _ => RpcClient.Unsupported,
+        };
+
     internal override IMessage? DecodeRequest(ReadOnlyMemory<byte> bytes) => VersionPrefix.Decode<TRequest>(bytes);
 }
 

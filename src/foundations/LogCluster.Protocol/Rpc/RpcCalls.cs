@@ -38,6 +38,8 @@ public static class RpcCalls
         new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<DescribeExchangeRequest, DescribeExchangeResponse> DescribeExchange { get; } =
         new(RpcId.DescribeExchange, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, MetadataExtensions> DescribeMetadataExtensions { get; } =
+        new(RpcId.DescribeMetadataExtensions, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
 
     // The RabbitMQ management API and the schema registry API.
     public static RpcCall<HttpCall, HttpReply> ReadAmqp { get; } =
@@ -88,8 +90,6 @@ public static class RpcCalls
         new(RpcId.ListRestorePoints, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
 
     // Backup and restore steps, from the backup coordinator to a broker.
-    public static RpcCall<ShardRequest, SavedOffsetList> ReadGroupOffsets { get; } =
-        new(RpcId.ReadGroupOffsets, ClusterAction, SmallBytes, StepSeconds, Idempotent);
     public static RpcCall<ShardRequest, SavedShareList> ReadShareStates { get; } =
         new(RpcId.ReadShareStates, ClusterAction, SmallBytes, StepSeconds, Idempotent);
     public static RpcCall<ShardRequest, AwaitMarkersResponse> AwaitMarkers { get; } =
@@ -102,8 +102,6 @@ public static class RpcCalls
         new(RpcId.UploadPack, ClusterAction, BulkBytes, TransferSeconds, Never);
     public static RpcCall<BackedUpOffsetsRequest, EmptyMessage> UpdateBackedUpOffsets { get; } =
         new(RpcId.UpdateBackedUpOffsets, ClusterAction, BulkBytes, StepSeconds, Idempotent);
-    public static RpcCall<RestoreLogRequest, RestoreLogResponse> AppendRestoredBatches { get; } =
-        new(RpcId.AppendRestoredBatches, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
     public static RpcCall<RestoreLogRequest, RestoreLogResponse> FinishLog { get; } =
         new(RpcId.FinishLog, ClusterAction, SmallBytes, TransferSeconds, Idempotent);
     public static RpcCall<SavedOffsetList, EmptyMessage> RestoreGroupOffsets { get; } =

@@ -8,18 +8,11 @@ public sealed record WaitReason(WaitCode Code, string Text, string Topic = "")
 
     /// <summary>Reads the wait reasons of an exchange partition.</summary>
     public static IEnumerable<WaitReason> AllOf(ExchangeReport report) =>
-        report.WaitCauses.Count == report.WaitReasons.Count
-            ? report.WaitCauses.Zip(report.WaitReasons, (cause, text) => new WaitReason(cause.Code, text, cause.Topic))
-            : report.WaitReasons.Select(LegacyFields.ReadWaitReason);
+        report.WaitCauses.Zip(report.WaitReasons, (cause, text) => new WaitReason(cause.Code, text, cause.Topic));
 
     /// <summary>Reads why the dead letters of a share partition wait; null if they do not.</summary>
     public static WaitReason? Of(QueueNotes? notes) =>
-        notes switch
-        {
-            null or { WaitReason: "" } => null,
-            { WaitCode: WaitCode.Other, WaitTopic: "" } => LegacyFields.ReadWaitReason(notes.WaitReason),
-            _ => new(notes.WaitCode, notes.WaitReason, notes.WaitTopic),
-        };
+        notes is null or { WaitReason: "" } ? null : new(notes.WaitCode, notes.WaitReason, notes.WaitTopic);
 
     /// <summary>Completes a reason such as "does not exist" with the target topic that it concerns.</summary>
     public WaitReason ForTarget(string topic) => new(Code, $"target {topic} {Text}", topic);
@@ -33,6 +26,5 @@ public sealed record WaitReason(WaitCode Code, string Text, string Topic = "")
         report.WaitCauses.Add(new() { Code = Code, Topic = Topic });
     }
 
-    /// <summary>Returns the text for display. The stored text retains a phrase that release 0.10.0 matches.</summary>
-    public override string ToString() => Text.Replace("have lost a right", "lack a permission", StringComparison.Ordinal);
+    public override string ToString() => Text;
 }

@@ -62,9 +62,9 @@ internal static class AclAlteration
 
     /// <summary>Applies changes of the <see cref="AmqpCatalog"/>, which a broker has authorized and validated.</summary>
     public static MetadataDecision<RpcResult<EmptyMessage>> AlterCatalog(MetadataImage image, AlterAmqpCatalogRequest request) =>
-        image.IsFinalizedAt(ReleaseLevel.V011)
-            ? new(new EmptyMessage(), [.. request.Records.Select(MetadataRecordCodec.Read).OfType<NoOpRecord>()])
-            : new(new Fault(ErrorCode.UnsupportedVersion, "The cluster upgrade is not finalized. Run: logctl cluster finalize"), []);
+        image.FindObstacle(ReleaseLevel.V011) is { } obstacle
+            ? new(new Fault(ErrorCode.UnsupportedVersion, obstacle), [])
+            : new(new EmptyMessage(), [.. request.Records.Select(MetadataRecordCodec.Read).OfType<NoOpRecord>()]);
 
     private static string? FaultOf(Acl acl) =>
         acl switch

@@ -26,7 +26,13 @@ internal sealed class BrokerRegistrar(ControllerState state)
         if (existing?.IncarnationId == request.IncarnationId)
             return Accept(Record(request, existing.Epoch, existing), []);
         var isClean = existing is not null && existing.Epoch == request.PreviousBrokerEpoch;
-        return Accept(Record(request, recordOffset, null), RecordsAfterStop(broker, isClean, [.. request.LogDirs]));
+        return Accept(
+            Record(request, recordOffset, null),
+            [
+                .. RecordsAfterStop(broker, isClean, [.. request.LogDirs]),
+                .. MigrationLevel.RecordsToRepeat(_image, existing?.Features, request.Features),
+            ]
+        );
     }
 
     private static MetadataDecision<BrokerRegistrationResponse> Accept(RegisterBrokerRecord record, List<IMetadataRecord> others) =>

@@ -66,7 +66,7 @@ public sealed class ClusterController : IStateMachine
     /// <exception cref="FeatureLevelException">This controller must not write to the log of such a cluster.</exception>
     public Decision<NoReply> OnLeading(HostTimers timers)
     {
-        if (FeatureLevels.FaultOf(Image.Features) is { } fault)
+        if (FeatureLevels.FaultOf(Image.AllLevels) is { } fault)
             throw fault;
         _brokers.OnLeading(timers);
         _elections.OnLeading(timers);
@@ -190,6 +190,9 @@ public sealed class ClusterController : IStateMachine
 
     public Decision<UpdateFeaturesResponse> UpdateFeatures(UpdateFeaturesRequest request, QuorumLevel quorum = default) =>
         new FeatureUpdate(Image, _state.Defaults, quorum).Decide(request);
+
+    /// <summary>Raises the level to <see cref="MigrationLevel.Target"/> if that is due. The caller must have checked the voters.</summary>
+    public Decision<bool> CompleteMigration() => MigrationLevel.Raise(Image);
 
     /// <summary>Gives a broker the next block of producer ids (KIP-730). Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) =>

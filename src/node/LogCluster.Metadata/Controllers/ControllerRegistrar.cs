@@ -33,7 +33,10 @@ internal static class ControllerRegistrar
         };
         var isKnown =
             image.Controllers.TryGetValue(new NodeId(request.ControllerId), out var known) && IsSame(known, BrokerChanges.Create(record));
-        return new(new ControllerRegistrationResponse { ErrorMessage = null }, isKnown ? [] : [record]);
+        return new(
+            new ControllerRegistrationResponse { ErrorMessage = null },
+            isKnown ? [] : [record, .. MigrationLevel.RecordsToRepeat(image, known?.Features, request.Features)]
+        );
     }
 
     private static bool IsSame(ControllerImage known, ControllerImage reported) =>

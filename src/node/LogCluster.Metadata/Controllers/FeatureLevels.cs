@@ -39,22 +39,16 @@ public static class FeatureLevels
 
     public const short KRaftVersionMax = 1;
 
-    /// <summary>From this level of <see cref="SupportedFeatures.Own"/> on, the outbox of a stuck target may store a tail.</summary>
-    public const short OutboxTailsOwnLevel = 1;
-
-    /// <summary>From this level on, a new queue may have 256 priorities, or the rules of RabbitMQ 4.3.</summary>
-    public const short QueueBehaviorsOwnLevel = 1;
-
-    /// <summary>From this level on, users may have RabbitMQ's password hashes, permissions and tags.</summary>
-    public const short AmqpUsersOwnLevel = 1;
-
     /// <summary>
     /// Checks the feature levels of a cluster. Null if a node can work in a cluster with these levels; otherwise the failure that ends the
     /// node.
     /// </summary>
     public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels)
     {
-        var unsupported = levels.Where(level => level.Value != 0 && !SupportedFeatures.Contains(level.Key, level.Value)).ToList();
+        var used = levels.Where(level => level.Value != 0).ToList();
+        if (FaultOfOwn(used.Find(level => level.Key == SupportedFeatures.Own.Name).Value) is { } fault)
+            return new(fault);
+        var unsupported = used.FindAll(level => !SupportedFeatures.Contains(level.Key, level.Value));
         if (unsupported.Count == 0)
             return null;
         var version = unsupported.Find(level => level.Key == MetadataVersionName).Value;
@@ -88,6 +82,18 @@ public static class FeatureLevels
             Name = MetadataVersionName,
             FeatureLevel = metadataVersion,
             OwnLevel = level,
+        };
+
+    private static string? FaultOfOwn(short level) =>
+        level switch
+        {
+            > 0 and < (short)ReleaseLevel.V011 =>
+                $"The cluster has {SupportedFeatures.Own.Name} {level}, whose permissions and backups this version does not support. "
+                    + "Run LogCluster 0.11.0 on every node, and finalize that upgrade first: logctl cluster finalize --execute.",
+            _ when level > SupportedFeatures.Own.Max =>
+                $"The cluster has {SupportedFeatures.Own.Name} {level} (this node: {SupportedFeatures.Own.Max}). "
+                    + "A finalized upgrade cannot be rolled back, so install the newer version on this node.",
+            _ => null,
         };
 
     private static short HighestOf(string feature) => SupportedFeatures.All.FirstOrDefault(known => known.Name == feature).Max;

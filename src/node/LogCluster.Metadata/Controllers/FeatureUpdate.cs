@@ -31,22 +31,14 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             if (FaultOf(update.Feature, update.MaxVersionLevel, type) is { } fault)
                 return new(Reject(fault), []);
             response.Results.Add(new() { Feature = update.Feature, ErrorMessage = "NONE" });
-            if (update.Feature == FeatureLevels.KRaftVersionName || LevelOf(update.Feature) == update.MaxVersionLevel)
-                continue;
-            records.Add(
-                update.Feature == SupportedFeatures.Own.Name
-                    ? FeatureLevels.RecordOfOwn(update.MaxVersionLevel, metadataVersion)
-                    : new() { Name = update.Feature, FeatureLevel = update.MaxVersionLevel }
-            );
+            // Our level is written even if it is unchanged, for the nodes that have lost it in a Kafka snapshot.
+            if (update.Feature == SupportedFeatures.Own.Name)
+                records.Add(FeatureLevels.RecordOfOwn(update.MaxVersionLevel, metadataVersion));
+            else if (update.Feature != FeatureLevels.KRaftVersionName && LevelOf(update.Feature) != update.MaxVersionLevel)
+                records.Add(new() { Name = update.Feature, FeatureLevel = update.MaxVersionLevel });
         }
 
-        var startsCatalog =
-            !image.IsFinalizedAt(ReleaseLevel.V011) && records.Exists(record => record.OwnLevel >= (short)ReleaseLevel.V011);
-        var permissions = startsCatalog ? new PermissionUpgrade(image, defaults.Config).Records() : [];
-        return new(
-            response,
-            request.ValidateOnly ? [] : [.. records, .. permissions, .. EligibleLeaders.RecordsToEnable(image, defaults.Config, records)]
-        );
+        return new(response, request.ValidateOnly ? [] : [.. records, .. EligibleLeaders.RecordsToEnable(image, defaults.Config, records)]);
     }
 
     private NodeId Controller => defaults.Self;
@@ -82,11 +74,16 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
             FeatureLevels.MetadataVersionName => FaultOfMetadataVersion(feature, level, type),
             FeatureLevels.KRaftVersionName when level < LevelOf(feature) => invalid + "Can't downgrade the version of this feature.",
             FeatureLevels.KRaftVersionName => quorum.UpgradeFault,
-            _ when feature == SupportedFeatures.Own.Name && level < (short)ReleaseLevel.V011 && !image.Acls.Catalog.IsEmpty => invalid
-                + "An older release would lose the RabbitMQ permissions, limits and parameters of this cluster.",
+            _ when feature == SupportedFeatures.Own.Name && FaultOfOwn(level) is { } fault => invalid + fault,
             _ => null,
         };
     }
+
+    private string? FaultOfOwn(short level) =>
+        level < image.OwnLevel ? "This level cannot be lowered. A rollback to Apache Kafka does not require that."
+        : level < (short)ReleaseLevel.V011 ? $"The lowest supported level is {(short)ReleaseLevel.V011}."
+        : image.FindUnconvertedPermissions() is { } obstacle ? $"The level cannot be raised, because {obstacle}."
+        : null;
 
     private string? FaultOfMetadataVersion(string feature, short level, sbyte type)
     {

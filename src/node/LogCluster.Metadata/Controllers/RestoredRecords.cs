@@ -14,9 +14,9 @@ namespace LogCluster.Metadata.Controllers;
 internal static class RestoredRecords
 {
     public static MetadataDecision<RpcResult<EmptyMessage>> Decide(ControllerState state, RestoreMetadataRequest request) =>
-        state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale
-            ? new(new Fault(stale, null), [])
-            : new(new EmptyMessage(), MissingIn(state.Image, request.Records));
+        state.StaleEpoch(request.BrokerId, request.BrokerEpoch) is { } stale ? new(new Fault(stale, null), [])
+        : state.Image.FindObstacle(ReleaseLevel.V011) is { } obstacle ? new(new Fault(ErrorCode.InvalidRequest, obstacle), [])
+        : new(new EmptyMessage(), MissingIn(state.Image, request.Records));
 
     private static List<IMetadataRecord> MissingIn(MetadataImage image, IEnumerable<ReadOnlyMemory<byte>> records)
     {
@@ -31,8 +31,7 @@ internal static class RestoredRecords
                 ConfigRecord { ResourceType: ConfigResource.GroupType } setting => ValueOf(setting) is null,
                 UserScramCredentialRecord user => !image.Credentials.Users.ContainsKey(user.Name),
                 AccessControlEntryRecord acl => !acls.Contains(AclImage.AclOf(acl)),
-                NoOpRecord => image.IsFinalizedAt(ReleaseLevel.V011)
-                    && CatalogEntry.In(record).All(entry => image.Acls.Catalog.Find(entry.Key) is null),
+                NoOpRecord => CatalogEntry.In(record).All(entry => image.Acls.Catalog.Find(entry.Key) is null),
                 ClientQuotaRecord quota => image.Quotas.Find(QuotaImage.EntityOf(quota), quota.Key) is null,
                 _ => false,
             };

@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
@@ -66,8 +67,8 @@ internal static class ScramAlteration
                 { Iterations: < ScramCredential.IterationsMin } => Unacceptable("Too few iterations"),
                 { Iterations: > ScramCredential.IterationsMax } => Unacceptable("Too many iterations"),
                 { SaltedPassword.IsEmpty: true } => Unacceptable("The salted password must not be empty"),
-                { RabbitHash.IsEmpty: false } when image.OwnLevel < FeatureLevels.AmqpUsersOwnLevel => Unacceptable(
-                    "A RabbitMQ password hash requires a finalized cluster upgrade"
+                { RabbitHash.IsEmpty: false } when image.FindObstacle(ReleaseLevel.V011) is { } obstacle => Unacceptable(
+                    $"A RabbitMQ password hash cannot be stored, because {obstacle}"
                 ),
                 { RequiresSameHash: true }
                     when !wanted.RabbitHash.Span.SequenceEqual(image.Credentials.Find(wanted.Name, mechanism!)?.RabbitHash) => Unacceptable(

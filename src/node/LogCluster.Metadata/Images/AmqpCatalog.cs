@@ -4,8 +4,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// The RabbitMQ users, tags, permissions, limits and global parameters of the cluster, stored as they were given (decision 0025). It is
-/// empty until the cluster is finalized at release 0.11; see <see cref="LegacyPermissions"/>. Immutable.
+/// The RabbitMQ users, tags, permissions, limits and global parameters of the cluster, stored as they were given (decision 0025).
+/// Immutable.
 /// </summary>
 public sealed class AmqpCatalog
 {

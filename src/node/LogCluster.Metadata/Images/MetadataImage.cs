@@ -43,9 +43,13 @@ public sealed record MetadataImage
     /// <summary>The finalized level of <see cref="SupportedFeatures.Own"/>, which is not among the <see cref="Features"/>.</summary>
     public short OwnLevel { get; init; }
 
+    /// <summary>The <see cref="Features"/> and the <see cref="OwnLevel"/>.</summary>
+    public IEnumerable<KeyValuePair<string, short>> AllLevels =>
+        OwnLevel == 0 ? Features : Features.Append(new(SupportedFeatures.Own.Name, OwnLevel));
+
     /// <summary>
-    /// Returns whether the cluster was created by, or finalized at, this release or a later one. Check it before writing or sending
-    /// anything that the previous release would misread.
+    /// Returns whether the cluster was created by, or finalized at, this release or a later one. A feature that requires a level
+    /// must not fall back to weaker behavior: it fails with <see cref="ReleaseLevels.FindObstacle"/>.
     /// </summary>
     public bool IsFinalizedAt(ReleaseLevel release) => OwnLevel >= (short)release;
 

@@ -35,7 +35,8 @@ internal sealed partial class ClusterEvents(
     private volatile Decided? _last;
 
     /// <summary>Call it when this controller becomes the active one, before it decides anything.</summary>
-    public async Task BeginAsync() => _last = await ReadAsync(MetadataImage.Empty, null);
+    /// <returns>The committed metadata.</returns>
+    public async Task<MetadataImage> BeginAsync() => (_last = await ReadAsync(MetadataImage.Empty, null)).Image;
 
     /// <summary>Logs what has happened up to now. Call it before this controller resigns: its successor does not log that.</summary>
     public async Task CompareAsync()
@@ -101,6 +102,8 @@ internal sealed partial class ClusterEvents(
             Report(last.Brokers.GetValueOrDefault(broker.Id), broker, next);
         foreach (var gone in last.Brokers.Keys.Where(id => !next.Image.Brokers.ContainsKey(id)))
             LogBrokerUnregistered(gone);
+        if (next.Image.OwnLevel > last.OwnLevel)
+            LogReleaseLevelRaised(next.Image.OwnLevel);
         var changes = LeaderChanges.Between(last, next.Image);
         if (changes.Moved.Count > 0)
             LogLeadersMoved(PartitionList.Of(changes.Moved));
@@ -173,6 +176,9 @@ internal sealed partial class ClusterEvents(
         Message = "Broker {Broker} was removed from the cluster"
     )]
     private partial void LogBrokerUnregistered(NodeId broker);
+
+    [LoggerMessage(EventId = EventIds.ReleaseLevelRaised, Level = LogLevel.Information, Message = "Raised logcluster.version to {Version}")]
+    private partial void LogReleaseLevelRaised(short version);
 
     [LoggerMessage(
         EventId = EventIds.DirectoriesOffline,

@@ -5,7 +5,6 @@ using LogCluster.Networking;
 using LogCluster.Node.Quorum;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
-using LogCluster.Rules;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Node.Controllers;
@@ -119,8 +118,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
 
     public void Dispose() => _client.Dispose();
 
-    private sealed class ControllerRpc(ControllerChannel channel, NodeId controller, MetadataImage image)
-        : RpcClient(image.IsFinalizedAt(ReleaseLevel.V011), image.NextOffset)
+    private sealed class ControllerRpc(ControllerChannel channel, NodeId controller, MetadataImage image) : RpcClient(image.NextOffset)
     {
         protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,

@@ -64,18 +64,6 @@ public sealed class ControllerClient(
             machine => machine.DeleteAcls(request)
         );
 
-    /// <summary>Creates ACLs in this broker's own name.</summary>
-    public Task<CreateAclsResponse> CreateAclsAsync(CreateAclsRequest request) =>
-        SendCommandAsync(request, response => First(response.Results, result => result.ErrorCode), machine => machine.CreateAcls(request));
-
-    /// <summary>Deletes ACLs in this broker's own name.</summary>
-    public Task<DeleteAclsResponse> DeleteAclsAsync(DeleteAclsRequest request) =>
-        SendCommandAsync(
-            request,
-            response => First(response.FilterResults, result => result.ErrorCode),
-            machine => machine.DeleteAcls(request)
-        );
-
     /// <summary>Changes users in this broker's own name.</summary>
     public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request) =>
         SendCommandAsync(

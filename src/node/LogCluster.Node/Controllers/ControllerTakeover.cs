@@ -17,7 +17,8 @@ internal sealed class ControllerTakeover(
     MetadataCache metadata,
     ClusterEvents events,
     NodeRuntime runtime,
-    BrokerProbe probe
+    BrokerProbe probe,
+    MigrationMonitor migration
 )
 {
     public async Task RunAsync()
@@ -42,7 +43,9 @@ internal sealed class ControllerTakeover(
         try
         {
             // This completes when everything from the former leader is committed.
-            await events.BeginAsync();
+            var (epoch, image) = (raft.LeaderEpoch, await events.BeginAsync());
+            if (!image.IsFinalizedAt(MigrationLevel.Target))
+                _ = runtime.Loops.RunAsync("migration monitor", () => migration.RunAsync(epoch));
             await Task.WhenAll(
                 metadata.Current.Brokers.Values.Where(broker => !broker.IsFenced && broker.Id != raft.Self.Id).Select(ProbeAsync)
             );

@@ -14,7 +14,7 @@ internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>True if this node has applied feature levels, and supports them. From any thread.</summary>
-    public bool IsSatisfied => !metadata.Features.IsEmpty && Fault is null;
+    public bool IsSatisfied => metadata.Features.Any() && Fault is null;
 
     private FeatureLevelException? Fault => FeatureLevels.FaultOf(metadata.Features);
 

@@ -32,7 +32,7 @@ public sealed class MetadataCache(
     private readonly MetadataImageBuilder _builder = new();
     private readonly TaskCompletionSource _registered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile MetadataImage _current = MetadataImage.Empty;
-    private volatile ImmutableSortedDictionary<string, short> _features = MetadataImage.Empty.Features;
+    private volatile IEnumerable<KeyValuePair<string, short>> _features = [];
     private volatile CredentialsImage _credentials = CredentialsImage.Empty;
     private bool _isReset;
     private long _appliedOffset;
@@ -43,7 +43,7 @@ public sealed class MetadataCache(
     public ImmutableSortedSet<Uuid> TopicsDeletedBeforeStart { get; private set; } = [];
 
     /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
-    public ImmutableSortedDictionary<string, short> Features => _features;
+    public IEnumerable<KeyValuePair<string, short>> Features => _features;
 
     /// <summary>
     /// The newest users and tokens, also before the first image is published: brokers authenticate to the controller of this node before
@@ -86,7 +86,7 @@ public sealed class MetadataCache(
             return;
         Uuid[] touched = [.. _builder.ChangedTopics];
         var image = _builder.Build(nextOffset);
-        _features = image.Features;
+        _features = image.AllLevels;
         if (ReferenceEquals(_current, MetadataImage.Empty))
             TopicsDeletedBeforeStart = TopicsDeletedBeforeStart.Union(touched.Where(id => image.FindTopic(id) is null));
         _credentials = image.Credentials;

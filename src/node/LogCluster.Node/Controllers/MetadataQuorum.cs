@@ -264,9 +264,10 @@ public sealed partial class MetadataQuorum : IDisposable
         _ = _runtime.Loops.RunAsync("cluster events", events.RunAsync);
         var probe = new BrokerProbe(_peers, _transport, _runtime, _settings);
         _ = _runtime.Loops.RunAsync("broker probe", () => probe.RunAsync(_cache, Applied));
+        var migration = new MigrationMonitor(_controllerHost, Raft, new ControllerSoftware(this, _runtime));
         _ = _runtime.Loops.RunAsync(
             "controller takeover",
-            new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, probe).RunAsync
+            new ControllerTakeover(_controllerHost, Raft, _cache, events, _runtime, probe, migration).RunAsync
         );
         if (_settings.ControllerListeners.Count > 0)
             StartAmongOthers(guard, fail);

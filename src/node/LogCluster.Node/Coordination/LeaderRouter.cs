@@ -7,7 +7,6 @@ using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
-using LogCluster.Rules;
 
 namespace LogCluster.Node.Coordination;
 
@@ -143,8 +142,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         _clients.Dispose();
     }
 
-    private sealed class BrokerRpc(LeaderRouter router, NodeId broker, MetadataImage image)
-        : RpcClient(image.IsFinalizedAt(ReleaseLevel.V011), image.NextOffset)
+    private sealed class BrokerRpc(LeaderRouter router, NodeId broker, MetadataImage image) : RpcClient(image.NextOffset)
     {
         protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,

@@ -3,6 +3,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Records;
 using LogCluster.Replication.Snapshots;
+using LogCluster.Rules;
 using LogCluster.Storage;
 
 namespace LogCluster.Node.Quorum;
@@ -28,8 +29,12 @@ public static class StoppedMetadata
         try
         {
             ForEach(log, snapshots, MetadataRecordType.FeatureLevelRecord, record =>
-                levels[((FeatureLevelRecord)record).Name] = ((FeatureLevelRecord)record).FeatureLevel
-            );
+            {
+                var level = (FeatureLevelRecord)record;
+                levels[level.Name] = level.FeatureLevel;
+                if (level.OwnLevel >= 0)
+                    levels[SupportedFeatures.Own.Name] = level.OwnLevel;
+            });
         }
         catch (Exception e) when (e is IOException or InvalidDataException)
         {

@@ -68,10 +68,6 @@ public sealed class ManagementClient(Cluster cluster)
         }
     }
 
-    /// <summary>Lists how finalizing release 0.11 changes the access of RabbitMQ users. Each change is a clause about its user.</summary>
-    public Task<List<(string User, string Change)>> PreviewUpgradeAsync() =>
-        ListAsync(row => ($"{row["user"]}", $"{row["change"]}"), "upgrade-preview");
-
     /// <summary>Describes the bindings, alternate exchanges, dead-lettering and policies that no longer work.</summary>
     internal async Task<List<string>> StoppedRoutesAsync() => await ListAsync(row => $"{row}", "stopped-routes").IfAllowedAsync() ?? [];
 
@@ -81,12 +77,6 @@ public sealed class ManagementClient(Cluster cluster)
 
     /// <summary>Returns a user as the management API shows it; null if the caller cannot read it there.</summary>
     internal async Task<JsonNode?> TryFindUserAsync(string user) => await ReadAsync("users", user) is (200, var json) ? json : null;
-
-    /// <summary>Returns whether the cluster is finalized at release 0.11, and so serves the administration calls of tools.</summary>
-    internal async Task<bool> IsFinalizedAsync() =>
-        (await (await cluster.AnyAsync()).DescribeFeaturesAsync()).FinalizedFeatures.Exists(feature =>
-            feature.Name == SupportedFeatures.Own.Name && feature.MaxVersionLevel >= (short)ReleaseLevel.V011
-        );
 
     public async Task<bool> IsServedAsync() => (await ReadAsync("queue-names")).Status != 0;
 
@@ -175,8 +165,6 @@ public sealed class ManagementClient(Cluster cluster)
             Arguments = PairsOf(row["arguments"]),
             Policy = (string?)row["policy"],
             IsOrphaned = (bool?)row["orphaned"] == true,
-            HasDeadLetterExchange =
-                (row["arguments"]?["x-dead-letter-exchange"] ?? row["effective_policy_definition"]?["dead-letter-exchange"]) is not null,
             MissingExchange = (string?)row["missing_dead_letter_exchange"],
             Subscription = row["subscription"] is { } subscription ? SubscriptionOf(subscription) : null,
             HasOnlyUnmatched = (bool?)row["unmatched"] == true,
@@ -340,8 +328,6 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
 
     /// <summary>Whether it is the dead-letter queue of a subscription that was deleted.</summary>
     public bool IsOrphaned { get; init; }
-
-    public required bool HasDeadLetterExchange { get; init; }
 
     public required string? MissingExchange { get; init; }
 

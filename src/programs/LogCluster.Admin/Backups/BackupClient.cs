@@ -38,8 +38,6 @@ public sealed class BackupClient(Cluster cluster)
             try
             {
                 var result = await SendAsync(call, request ?? new());
-                if (result.Response?.Status is { CoordinatorId.IsZero: true } && (request?.Include ?? request?.Exclude) is not null)
-                    throw new AdminException("The brokers have ignored the topic patterns. Upgrade them, and repeat the command.");
                 if (result.IsSuccess)
                     return result.Response;
                 if (!result.Code.IsRetriable() || delay.IsOver)
@@ -56,16 +54,10 @@ public sealed class BackupClient(Cluster cluster)
     /// <param name="copyAgain">These topics are copied from their start.</param>
     public async Task<BackupResponse.BackupStatus> CopyNowAsync(IEnumerable<string> copyAgain, CancellationToken cancellation)
     {
-        // The time is read first, because the round may begin before the response to its request is made.
-        var status = (await CallAsync(BackupAction.Describe)).Status!;
-        var (askedMs, request) = (status.WallClockMs, new BackupRequest { Topics = [.. copyAgain] });
-        var asked = status = (await CallAsync(BackupAction.BackUpNow, request)).Status!;
-        // Only a coordinator of 0.10.0, which does not count requests, is judged by its clock.
-        for (
-            var soundAt = cluster.Time.GetTimestamp();
-            asked.CoordinatorId.IsZero ? status.CompleteMs < askedMs : status.ServedCount < asked.RequestedCount;
-
-        )
+        var request = new BackupRequest { Topics = [.. copyAgain] };
+        var asked = (await CallAsync(BackupAction.BackUpNow, request)).Status!;
+        var (status, soundAt) = (asked, cluster.Time.GetTimestamp());
+        while (status.ServedCount < asked.RequestedCount)
         {
             if (ProblemOf(status) is not { } problem)
                 soundAt = cluster.Time.GetTimestamp();
@@ -138,7 +130,7 @@ public sealed class BackupClient(Cluster cluster)
             await broker.Rpc.CallAsync(call, request) is { Code: not ErrorCode.UnsupportedVersion } served
                 ? served
                 : throw new AdminException(
-                    $"{broker.Address} does not support backups: it runs Apache Kafka or an older LogCluster version."
+                    $"{broker.Address} does not support backups: it runs Apache Kafka. Migrate every node to LogCluster first."
                 );
     }
 }

@@ -31,8 +31,7 @@ public sealed class BrokerConnection : IDisposable
         Versions = versions;
         _timeout = timeout;
         _supported = new(versions.ApiKeys.ToDictionary(api => api.ApiKey));
-        var level = versions.FinalizedFeatures.Find(feature => feature.Name == SupportedFeatures.Own.Name)?.MaxVersionLevel;
-        Rpc = new ToolRpc(this, usesEnvelope: level >= (short)ReleaseLevel.V011);
+        Rpc = new ToolRpc(this);
     }
 
     /// <summary>Sends internal calls to this broker.</summary>
@@ -164,7 +163,7 @@ public sealed class BrokerConnection : IDisposable
     private static ApiVersionsRequest Introduction(string name) =>
         new() { ClientSoftwareName = name, ClientSoftwareVersion = typeof(BrokerConnection).Assembly.GetName().Version!.ToString(3) };
 
-    private sealed class ToolRpc(BrokerConnection connection, bool usesEnvelope) : RpcClient(usesEnvelope)
+    private sealed class ToolRpc(BrokerConnection connection) : RpcClient
     {
         protected override async Task<RpcResult<IMessage>> SendAsync<TRequest, TResponse>(
             IRequest<TRequest, TResponse> carrier,

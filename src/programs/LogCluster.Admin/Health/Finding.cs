@@ -17,6 +17,8 @@ public abstract record Finding
         this
             is GroupUnwell
                 or GroupsUnserved
+                or CatalogDropped
+                or OwnersDropped
                 or DeadLettersOrphaned
                 or ClientStranded
                 or TopologyNotReady
@@ -221,6 +223,14 @@ public abstract record Finding
     public sealed record OwnSetting(ResourceName Resource, string Key) : Finding;
 
     public sealed record AmqpEnds : Finding;
+
+    public sealed record BackupEnds : Finding;
+
+    public sealed record LevelDropped : Finding;
+
+    public sealed record CatalogDropped(int EntryCount, int PasswordHashCount) : Finding;
+
+    public sealed record OwnersDropped(int ResourceCount) : Finding;
 
     public sealed record FileAccepted(IReadOnlyList<string> KeysWithoutEffect) : Finding;
 

@@ -1,6 +1,8 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Connections;
 using LogCluster.Admin.Exchanges;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
@@ -36,6 +38,7 @@ public static class MigrationCheck
             await HealthReport.CheckAsync("replicas", () => PartitionChecks.ReplicasAsync(admin)),
             await HealthReport.CheckAsync("roll", () => RollAsync(admin, metadata)),
             await HealthReport.CheckAsync("way back", () => WayBackAsync(admin, metadata)),
+            await HealthReport.CheckAsync("metadata", () => ExtensionsAsync(admin, metadata)),
         ];
         if (metadata.Topics.ContainsKey(AmqpTopology))
             checks.Add(new("AMQP", new Finding.AmqpEnds(), []));
@@ -124,6 +127,33 @@ public static class MigrationCheck
         }
 
         return false;
+    }
+
+    /// <summary>Lists the metadata that a returning Kafka node would drop. A cluster of Kafka brokers has none.</summary>
+    private static async Task<(Finding?, List<Finding>)> ExtensionsAsync(AdminClient admin, ClusterMetadata metadata)
+    {
+        foreach (var id in metadata.Brokers.Values.Select(broker => broker.Id))
+        {
+            var broker = await admin.Cluster.ConnectAsync(id);
+            if (NodeSoftware.Of(broker.Versions) is { IsKafka: true })
+                continue;
+            var result = await broker.Rpc.CallAsync(RpcCalls.DescribeMetadataExtensions, new());
+            if (!result.IsSuccess)
+                throw new AdminException($"Broker {id} cannot list what Kafka would drop: {result.Error.Message}.") { Error = result.Code };
+            return (result.Response.Level > 0 ? new Finding.LevelDropped() : new Finding.NoObstacle(), [.. LossesOf(result.Response)]);
+        }
+
+        return (new Finding.NoObstacle(), []);
+    }
+
+    private static IEnumerable<Finding> LossesOf(MetadataExtensions found)
+    {
+        if (found.CatalogEntryCount + found.PasswordHashCount > 0)
+            yield return new Finding.CatalogDropped(found.CatalogEntryCount, found.PasswordHashCount);
+        if (found.OwnedResourceCount > 0)
+            yield return new Finding.OwnersDropped(found.OwnedResourceCount);
+        if (found.HasBackup)
+            yield return new Finding.BackupEnds();
     }
 
     private static async Task<(Finding?, List<Finding>)> WayBackAsync(AdminClient admin, ClusterMetadata metadata)

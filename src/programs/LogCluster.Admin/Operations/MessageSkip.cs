@@ -25,8 +25,8 @@ public sealed class MessageSkip(AdminClient admin, string group, TopicPartition 
         var target = queues.Find(one =>
             one.Vhost == queue?.Vhost && queue.Topic == group && one.Topic == targetTopic && one.Group == targetTopic
         );
-        if (queue is null || (targetTopic is not null && target is null) || !await _amqp.IsFinalizedAsync())
-            return await PlanHeldAsync(targetTopic ?? (discards ? null : await FindDefaultTopicAsync(queue)), offset, cancellation);
+        if (queue is null || (targetTopic is not null && target is null))
+            return await PlanHeldAsync(targetTopic ?? (discards ? null : await FindDefaultTopicAsync()), offset, cancellation);
         var record = await new RecordSkip(admin, group).ChooseInQueueAsync(partition, offset, isByLeader: true, cancellation);
         var targets = await SkipAsync(isDryRun: true);
         return new(record, targets, [], [targets is [] ? new PlanWarning.MessageSkipped() : new PlanWarning.MessageParked(targets)], () =>
@@ -60,18 +60,11 @@ public sealed class MessageSkip(AdminClient admin, string group, TopicPartition 
         );
     }
 
-    private async Task<string?> FindDefaultTopicAsync(AmqpQueueStorage? queue)
-    {
-        if (queue is not null && await _amqp.FindQueueAsync(queue.Vhost, queue.Name) is { HasDeadLetterExchange: true })
-            throw new AdminException(
-                "Until the upgrade is finalized, a skip cannot use a dead-letter exchange. Specify a queue, or discard the message."
-            );
-        return
-            (await admin.Groups.DescribeAsync(group)).IsQueue
-            && await admin.Configs.ReadAsync(ResourceName.Group(group), DeadLetterClient.TopicKey) is { Length: > 0 } topic
+    private async Task<string?> FindDefaultTopicAsync() =>
+        (await admin.Groups.DescribeAsync(group)).IsQueue
+        && await admin.Configs.ReadAsync(ResourceName.Group(group), DeadLetterClient.TopicKey) is { Length: > 0 } topic
             ? topic
             : null;
-    }
 }
 
 /// <param name="Targets">The queues or the topic that receive the message; empty if it is discarded.</param>

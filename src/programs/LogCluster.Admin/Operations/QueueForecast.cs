@@ -5,7 +5,7 @@ namespace LogCluster.Admin.Operations;
 
 /// <summary>
 /// Counts what a reset does to a share group, which may have acknowledged records above its start offset. LogCluster forgets those only in
-/// a reset backwards. Apache Kafka and release 0.9.0 do so in every reset, and do not say where they lie.
+/// a reset backwards. Apache Kafka does so in every reset, and does not say where they lie.
 /// </summary>
 internal static class QueueForecast
 {

@@ -43,7 +43,7 @@ public sealed class UserChange(AdminClient admin, string user)
     /// <summary>A user with a RabbitMQ password hash gets a new hash too, so that exported definitions stay complete.</summary>
     private async Task SetPasswordAsync(string password)
     {
-        if (await _amqp.TryFindUserAsync(user) is { } known && known["password_hash"] is not null && await _amqp.IsFinalizedAsync())
+        if (await _amqp.TryFindUserAsync(user) is { } known && known["password_hash"] is not null)
             await _amqp.ChangeAsync("PUT", ["users", user], new() { ["password"] = password, ["tags"] = known["tags"]!.DeepClone() });
         else
             await admin.Users.SetPasswordAsync(user, password);

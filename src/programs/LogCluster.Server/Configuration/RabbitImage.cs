@@ -3,7 +3,6 @@ using LogCluster.Amqp.Management;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
-using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Settings;
@@ -23,7 +22,7 @@ internal sealed partial class RabbitImage
 
     private const string Guest = "guest";
     private const string AuthorizerKey = "authorizer.class.name";
-    private const string LoginsOrigin = PermissionUpgrade.RabbitDefaultsOrigin;
+    private const string LoginsOrigin = "default for RabbitMQ's users";
     private const string OwnFolder = "logcluster";
 
     /// <summary>With one of these, the operator has decided who gets in, or other nodes must.</summary>
@@ -73,7 +72,7 @@ internal sealed partial class RabbitImage
             : null;
 
     /// <summary>Whether every port asks for authentication because of these settings.</summary>
-    public static bool HasAddedLogins(NodeConfig config) => PermissionUpgrade.UsesRabbitDefaults(config);
+    public static bool HasAddedLogins(NodeConfig config) => config.Effective("authorizer.class.name").Origin == LoginsOrigin;
 
     /// <summary>Returns the values that these settings add to <paramref name="given"/>, which override them.</summary>
     public List<ConfigValue> Complete(List<ConfigValue> given)

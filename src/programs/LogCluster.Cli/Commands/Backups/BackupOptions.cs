@@ -16,7 +16,7 @@ internal sealed class BackupOptions
         Parameter.WithValue<string?>("--key-file", "FILE", "A file with the key that signs restore points and encrypts user credentials.");
 
     public Option<bool> AllowUnauthenticated { get; } =
-        new("--allow-unauthenticated") { Description = "Accept a restore point that the key has not signed, such as one from 0.10.0." };
+        new("--allow-unauthenticated") { Description = "Accept a restore point that the key has not signed." };
 
     public Option<string?> Throttle { get; } =
         Parameter.WithValue<string?>("--throttle", "SIZE", "Cluster-wide throughput limit in bytes/s (50MB), or none.");

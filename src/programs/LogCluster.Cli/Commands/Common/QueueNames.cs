@@ -39,7 +39,7 @@ internal sealed class QueueNames(AdminClient admin)
         var own = named.Find(queue => queue.Vhost == (host.Length > 0 ? host : ManagementClient.DefaultHost));
         if (own is not null && host.Length > 0)
             return own.Topic;
-        // The topic of a queue of release 0.9.0 has no suffix.
+        // An upgraded cluster may have queues whose topic has no suffix.
         if (await IsTopicAsync(name) && !named.Exists(queue => queue != own && queue.Topic == name && queue.Group == name))
             return name;
         if (own is null && named is [var other, ..])

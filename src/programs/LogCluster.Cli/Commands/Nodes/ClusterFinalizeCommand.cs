@@ -1,5 +1,4 @@
 using LogCluster.Admin;
-using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
@@ -19,31 +18,35 @@ internal static class ClusterFinalizeCommand
     public static LogctlCommand Create(CommonOptions common)
     {
         var execute = ExecuteOption.Create();
+        var features = Parameter.Repeatable(
+            "--feature",
+            "NAME",
+            "Raise only this feature. Raising logcluster.version alone preserves the rollback to Apache Kafka."
+        );
         return new LogctlCommand(
             "finalize",
             "Finalize a rolling upgrade by raising the feature levels to the highest that all nodes support. This prevents a rollback.",
             "logctl cluster finalize",
-            "logctl cluster finalize --execute"
+            "logctl cluster finalize --execute",
+            SupportedFeatures.FinalizeOwnCommand
         )
         {
+            features,
             execute,
         }.WithChange(common, async context =>
         {
-            var raises = await FindRaisesAsync(context.Admin);
+            var selected = context.Get(features)!;
+            var raises = await FindRaisesAsync(context.Admin, selected);
             using (var rows = context.Rows("feature", "level", "raisedTo"))
             {
                 foreach (var (feature, level, possible) in raises)
                     rows.Write(feature, (int)level, (int)possible);
             }
 
-            if (raises.Exists(raise => raise.Feature == SupportedFeatures.Own.Name && raise.Possible >= (short)ReleaseLevel.V011))
-            {
-                await context.Output.FlushAsync(context.Cancellation);
-                foreach (var (user, change) in await new ManagementClient(context.Cluster).PreviewUpgradeAsync())
-                    CommandContext.Errors.WriteLine(SafeText.Escape($"After finalizing, user {user} {change}."));
-            }
             if (raises.Count == 0)
-                CommandContext.Errors.WriteLine("Every feature has the highest level that all nodes support.");
+                CommandContext.Errors.WriteLine(
+                    $"Every {(selected is [] ? "" : "selected ")}feature has the highest level that all nodes support."
+                );
             else if (context.Get(execute))
                 await RaiseAsync(context.Admin, raises);
             else
@@ -51,7 +54,7 @@ internal static class ClusterFinalizeCommand
         });
     }
 
-    private static async Task<List<(string Feature, short Level, short Possible)>> FindRaisesAsync(AdminClient admin)
+    private static async Task<List<(string Feature, short Level, short Possible)>> FindRaisesAsync(AdminClient admin, string[] selected)
     {
         var nodes = new List<ApiVersionsResponse>();
         foreach (var (broker, _, responds) in await admin.Nodes.DescribeBrokersAsync())
@@ -59,22 +62,30 @@ internal static class ClusterFinalizeCommand
             if (!responds)
                 throw new LogctlException($"Broker {broker.Id} does not respond, so its feature levels are unknown. Start it first.");
             nodes.Add(await (await admin.Cluster.ConnectAsync(broker.Id)).DescribeFeaturesAsync());
+            if (Array.Find(selected, feature => MaxOf(nodes[^1], feature) == 0) is { } unknown)
+                throw new LogctlException(
+                    unknown == SupportedFeatures.Own.Name
+                        ? $"Broker {broker.Id} runs Apache Kafka, which does not support {unknown}. Migrate it to LogCluster first."
+                        : $"Broker {broker.Id} has no feature {unknown}. To list the features, run: logctl cluster describe --features"
+                );
         }
 
-        // A feature at level 0 is not among the finalized ones.
-        var levels = nodes[0]
-            .FinalizedFeatures.ToDictionary(feature => feature.Name, feature => feature.MaxVersionLevel, StringComparer.Ordinal);
+        var names = selected is []
+            ? nodes[0].SupportedFeatures.Select(feature => feature.Name).Where(name => name != KRaftVersion)
+            : selected;
         return
         [
-            .. nodes[0]
-                .SupportedFeatures.Where(feature => feature.Name != KRaftVersion)
-                .Select(feature =>
-                    (feature.Name, levels.GetValueOrDefault(feature.Name), Possible: nodes.Min(node => MaxOf(node, feature.Name)))
-                )
-                .Where(raise => raise.Possible > raise.Item2)
-                .OrderBy(raise => raise.Name, StringComparer.Ordinal),
+            .. names
+                .Distinct(StringComparer.Ordinal)
+                .Order(StringComparer.Ordinal)
+                .Select(name => (name, Level: nodes.Min(node => LevelOf(node, name)), Possible: nodes.Min(node => MaxOf(node, name))))
+                .Where(raise => raise.Possible > raise.Level),
         ];
     }
+
+    /// <summary>A feature at level 0 is not among the finalized ones.</summary>
+    private static short LevelOf(ApiVersionsResponse node, string feature) =>
+        node.FinalizedFeatures.Find(finalized => finalized.Name == feature)?.MaxVersionLevel ?? 0;
 
     private static short MaxOf(ApiVersionsResponse node, string feature) =>
         node.SupportedFeatures.Find(supported => supported.Name == feature)?.MaxVersion ?? 0;

@@ -1,0 +1,42 @@
+using System.Collections.Immutable;
+using LogCluster.Metadata.Images;
+using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.Rules;
+
+namespace LogCluster.Metadata.Controllers;
+
+/// <summary>Decides the records that set <see cref="SupportedFeatures.Own"/> during a migration from Apache Kafka. Pure.</summary>
+public static class MigrationLevel
+{
+    /// <summary>
+    /// The level of a migrated cluster. Every supported release has it, so it prevents no rollback. Only an operator raises it further.
+    /// </summary>
+    public const ReleaseLevel Target = ReleaseLevel.V011;
+
+    /// <summary>Returns whether the cluster is below the target, and only its voters can still prevent the raise.</summary>
+    public static bool IsDue(MetadataImage image) =>
+        image.OwnLevel == (short)ReleaseLevel.None
+        && image.Brokers.Values.All(broker => ReleaseLevels.Supports(broker.Features, Target))
+        && image.FindUnconvertedPermissions() is null;
+
+    internal static MetadataDecision<bool> Raise(MetadataImage image) =>
+        IsDue(image) ? new(true, [FeatureLevels.RecordOfOwn((short)Target, image.MetadataVersion)]) : new(false, []);
+
+    /// <summary>
+    /// Repeats the level when LogCluster replaces Kafka on a node. Kafka omits the level from its snapshots, so this node, and any node
+    /// that fetched a snapshot from it, may have lost the level.
+    /// </summary>
+    /// <param name="previous">The features of the node's previous registration; null without one.</param>
+    internal static IMetadataRecord[] RecordsToRepeat(
+        MetadataImage image,
+        ImmutableSortedDictionary<string, FeatureRange>? previous,
+        List<Shared.Feature> current
+    ) =>
+        image.IsFinalizedAt(Target)
+        && previous is not null
+        && ReleaseLevels.IsKafka(previous)
+        && current.Exists(feature => feature.Name == SupportedFeatures.Own.Name)
+            ? [FeatureLevels.RecordOfOwn(image.OwnLevel, image.MetadataVersion)]
+            : [];
+}
