@@ -89,24 +89,27 @@ public sealed class BackupRoundTests
         });
     }
 
-    [Fact]
-    public void A_coordinator_that_is_fenced_and_returns_within_one_round_begins_a_new_epoch()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_coordinator_that_is_fenced_and_returns_within_one_round_begins_a_new_epoch(bool successorWrites)
     {
         using var cluster = WithBackup(3, ("logcluster.backup.lag.ms", "4000"));
         var resumed = new TaskCompletionSource();
         var isSuspended = false;
-        cluster.Run(1, connection => connection.CreateTopicAsync(Name, partitions: 3));
         cluster.RestartWith(new() { AfterEndMark = _ => isSuspended ? resumed.Task : Task.CompletedTask });
+        cluster.Run(1, connection => connection.CreateTopicAsync(Name, partitions: 3));
         cluster.Run(async () =>
         {
             await cluster.BackUpAsync();
             isSuspended = true;
             await cluster.Delay(TimeSpan.FromSeconds(3));
             var epoch = Points()[^1].Round.Epoch;
+            cluster.Bucket.Faults = (_, _) => successorWrites || resumed.Task.IsCompleted ? BucketFault.None : BucketFault.Refuses;
             cluster.Machine(1).Pause(TimeSpan.FromSeconds(25));
             await cluster.Delay(TimeSpan.FromSeconds(30));
             var successorEpoch = Points()[^1].Round.Epoch;
-            Assert.True(successorEpoch > epoch);
+            Assert.Equal(successorWrites, successorEpoch > epoch);
 
             resumed.SetResult();
             var timeMs = await cluster.BackUpAsync();

@@ -45,6 +45,7 @@ public sealed class LateResponseTests
     {
         var node = new RaftNode(Replicas[0], new RaftOptions(), _disk.Election, _disk.Outline(), _disk.Voters(), _random);
         node.Start(0, 0);
+        node.Tick(0);
         return node;
     }
 
