@@ -4,7 +4,6 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
-using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Rpc;

@@ -1,7 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Quorum;
-using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Simulation;
 using LogCluster.Storage.Disk;
 

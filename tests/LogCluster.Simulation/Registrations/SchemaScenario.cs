@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 using LogCluster.SchemaRegistry.Log;

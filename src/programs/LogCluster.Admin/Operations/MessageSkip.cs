@@ -1,6 +1,5 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Configs;
-using LogCluster.Admin.Connections;
 using LogCluster.Admin.DeadLetters;
 using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
