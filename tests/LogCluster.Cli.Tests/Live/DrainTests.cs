@@ -208,10 +208,12 @@ public sealed class DrainTests
         );
 
         await using var late = BrokerProcess.Create();
-        var waiting = new Logctl(late.Bootstrap).RunAsync("cluster drain 3- --execute --if-running");
-        await RealTime.PassAsync(TimeSpan.FromSeconds(1));
+        using var waiting = new Logctl(late.Bootstrap).Start("cluster drain 3- --execute --if-running --timeout 60");
+        Assert.StartsWith("Waiting for ", await waiting.StandardError.ReadLineAsync(), StringComparison.Ordinal);
         await late.StartAgainAsync();
-        Assert.Contains("The cluster has no such nodes.", (await waiting).Succeeded().Errors, StringComparison.Ordinal);
+        Assert.Contains("The cluster has no such nodes.", await waiting.StandardError.ReadToEndAsync(), StringComparison.Ordinal);
+        await waiting.WaitForExitAsync();
+        Assert.Equal(0, waiting.ExitCode);
     }
 
     [Fact]

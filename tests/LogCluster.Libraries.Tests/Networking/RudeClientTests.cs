@@ -43,8 +43,7 @@ public sealed class RudeClientTests
             Lending = () =>
             {
                 socket.Close(timeout: 0);
-                // Long enough for the receiving loop to notice the reset.
-                RealTime.Pass(200);
+                Assert.True(SpinWait.SpinUntil(() => server.LastConnection!.IsAbandoned, ReactionTimeMax));
             },
         };
         var isFirst = true;

@@ -33,6 +33,9 @@ internal sealed class TestServer : IRequestProcessor, IAsyncDisposable
 
     public int StartedCount;
 
+    /// <summary>The connection of the latest request.</summary>
+    public Connection? LastConnection { get; private set; }
+
     public Func<byte[], Task<WireWriter?>> Handler { get; set; } = bytes => Task.FromResult<WireWriter?>(FrameOf(bytes));
 
     public static WireWriter FrameOf(ReadOnlySpan<byte> bytes)
@@ -46,6 +49,7 @@ internal sealed class TestServer : IRequestProcessor, IAsyncDisposable
     {
         var bytes = frame.Span.ToArray();
         frame.Dispose();
+        LastConnection = connection;
         Interlocked.Increment(ref StartedCount);
         return new RequestRun(default, new ValueTask<WireWriter?>(Handler(bytes)));
     }
