@@ -20,7 +20,8 @@ NATIVE_PROGRAMS ?=
 
 DOTNET := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 dotnet
 # On few cores, the compilers spend much of their time in the server collector and in profiling their own code.
-COMPILE := DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=0x10000000 DOTNET_TieredPGO=0 $(DOTNET)
+# The size is hexadecimal; the native compiler does not accept the prefix 0x.
+COMPILE := DOTNET_gcServer=0 DOTNET_gcConcurrent=0 DOTNET_GCgen0size=10000000 DOTNET_TieredPGO=0 $(DOTNET)
 # Only "make build" needs the analyzers.
 PUBLISH := RunAnalyzers=false $(COMPILE) publish
 RUN := $(DOTNET) run $(if $(BUILT),--no-build) -c $(CONFIGURATION)
@@ -107,10 +108,10 @@ ifeq ($(NATIVE_PROGRAMS),)
 	@$(NAME_PROGRAMS)
 endif
 
-# For make ci: the same file, without the symbols for a debugger.
+# For make ci: the same code, compiled in less time; see src/NativeProgram.props.
 test-programs: setup-link console
 	@rm -rf artifacts/$@
-	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:NativeDebugSymbols=false
+	@$(PUBLISH) src/programs/LogCluster.MultiCall -c $(CONFIGURATION) -r linux-x64 -o artifacts/$@ -v quiet -p:ForTests=true
 	@$(NAME_PROGRAMS)
 
 image: setup-image multi-call ## Build the container images in artifacts/image without Docker, and test the default image
@@ -164,7 +165,7 @@ chart-values: ## Regenerate the values table in the Helm chart README
 
 test: ## Run the fast tests and a smoke test per client; ALL=yes adds the slow tests and uses the native binaries
 	@$(if $(BUILT),,$(MAKE) --no-print-directory $(if $(ALL),setup-test setup-helm server logctl,setup-clients console))
-	@$(if $(BUILT),,RunAnalyzers=false $(COMPILE) build LogCluster.sln -c $(CONFIGURATION) -v minimal)
+	@$(if $(BUILT),,RunAnalyzers=false $(COMPILE) build tests/Tests.slnf -c $(CONFIGURATION) -v minimal)
 	@tests/setup/run-tests $(CONFIGURATION) $(if $(ALL),all,short)
 
 golden: ## Check our formats against fixtures that Apache Kafka wrote; LOGCLUSTER_GOLDEN=DIR selects other fixtures
