@@ -113,7 +113,8 @@ test("it does not lend the certificate of its node", async () => {
 test("logctl console serves Apache Kafka, to the holder of its token", async ({ page, request }) => {
   test.skip(spawnSync("../setup/kafka/home").status !== 0, "It needs Apache Kafka: set KAFKA_HOME.");
   const script = "../setup/kafka/cluster";
-  const kafka = (verb: string) => run(script, [verb, cluster.directory], { env: { ...process.env, PORT: "7092" } });
+  const env = { ...process.env, PORT: "7092", JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" };
+  const kafka = (verb: string) => run(script, [verb, cluster.directory], { env });
   try {
     await kafka("start");
     cluster.start(logctl, "console", "-b", "127.0.0.1:7092", "--port", "7292");

@@ -12,6 +12,6 @@ export default defineConfig({
     actionTimeout: Number(process.env.PATIENCE_MS ?? 60_000),
     viewport: { width: 1360, height: 860 },
     screenshot: "only-on-failure",
-    launchOptions: { executablePath: process.env.CHROMIUM ?? execSync("command -v chromium").toString().trim() },
+    launchOptions: { executablePath: process.env.CHROMIUM ?? execSync("command -v chromium-headless-shell").toString().trim() },
   },
 });
