@@ -13,14 +13,7 @@ internal sealed record Options(IReadOnlyList<Scenario> Scenarios, int Seed, Time
     /// <summary>Null if the arguments are wrong.</summary>
     public static Options? TryParse(string[] args)
     {
-        // Without names, the sample would repeat what the others do, and the crowd would take too long.
-        // The README says why the gateway and the loop devices are left out.
-        var options = new Options(
-            [.. Scenario.All.Where(scenario => scenario is not (Sample or AmqpCrowd or Gateway or LoopDevices))],
-            Random.Shared.Next(1_000_000),
-            null,
-            false
-        );
+        var options = new Options(DefaultScenarios(), Random.Shared.Next(1_000_000), null, false);
         for (var i = 0; i + 1 < args.Length; i += 2)
         {
             var value = args[i + 1];
@@ -47,5 +40,13 @@ internal sealed record Options(IReadOnlyList<Scenario> Scenarios, int Seed, Time
         }
 
         return args.Length % 2 == 0 ? options : null;
+    }
+
+    /// <summary>The README explains why three scenarios run only by name. The sample replaces those that the rotation omits.</summary>
+    private static List<Scenario> DefaultScenarios()
+    {
+        var all = Scenario.All.Where(scenario => scenario is not (Sample or AmqpCrowd or Gateway or LoopDevices)).ToList();
+        var selected = Rotation.Select(all).ToList();
+        return selected.Count == all.Count ? all : [.. selected, new Sample()];
     }
 }

@@ -1,4 +1,3 @@
-using LogCluster.Simulation.Backups;
 using Xunit.Abstractions;
 
 namespace LogCluster.Simulation.Tests;
@@ -7,20 +6,18 @@ public sealed class BackupTests(ITestOutputHelper output)
 {
     private const int Seeds = 4;
 
-    public static TheoryData<string> Mistakes => [.. BackupScenario.Mistakes];
+    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("backup");
 
     [Fact]
     public void A_destroyed_cluster_comes_back_with_all_that_it_had_acknowledged_before_its_point()
     {
-        var runs = Enumerable.Range(1, Seeds).AsParallel().Select(seed => BackupScenario.Run(seed)).ToList();
+        var runs = CleanRuns.Sweep("backup", Seeds);
 
-        Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         Assert.True(runs.Sum(run => run.RecordsRead) > Seeds * 100);
-        Assert.Equal(runs.Single(run => run.Seed == 2).TraceHash, BackupScenario.Run(2, keepTrace: true).TraceHash);
+        CleanRuns.AssertReplays("backup", 2);
     }
 
     [Theory]
     [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_the_backup_is_caught(string name) =>
-        MistakeHunt.Catch($"backup/{name}", seed => BackupScenario.Run(seed, name), output, seed => BackupScenario.Run(seed));
+    public void A_planted_mistake_in_the_backup_is_caught(string name) => MistakeHunt.Catch("backup", name, output);
 }

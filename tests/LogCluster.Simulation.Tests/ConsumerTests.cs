@@ -5,12 +5,11 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class ConsumerTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => [.. InjectedMemberBugs.Names];
+    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("consumers");
 
     [Theory]
     [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_is_caught(string name) =>
-        MistakeHunt.Catch($"consumers/{name}", seed => ConsumerScenario.Run(seed, name), output, seed => ConsumerScenario.Run(seed));
+    public void A_planted_mistake_is_caught(string name) => MistakeHunt.Catch("consumers", name, output);
 
     [Fact]
     public void A_hundred_members_keep_the_promises_under_faults()
@@ -23,6 +22,6 @@ public sealed class ConsumerTests(ITestOutputHelper output)
     [Fact]
     public void A_seed_replays_exactly()
     {
-        Assert.Equal(ConsumerScenario.Run(7).TraceHash, ConsumerScenario.Run(7, keepTrace: true).TraceHash);
+        CleanRuns.AssertReplays("consumers", 7);
     }
 }

@@ -1,4 +1,3 @@
-using LogCluster.Simulation.Groups;
 using Xunit.Abstractions;
 
 namespace LogCluster.Simulation.Tests;
@@ -7,23 +6,20 @@ public sealed class GroupTests(ITestOutputHelper output)
 {
     private const int Seeds = 100;
 
-    public static TheoryData<string> Mistakes => [.. GroupMistakeList.Names];
+    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("groups");
 
     [Fact]
     public void Groups_keep_their_promises_through_crashes_and_power_losses()
     {
-        var runs = Enumerable.Range(1, Seeds).AsParallel().Select(seed => GroupScenario.Run(seed)).ToList();
+        var runs = CleanRuns.Sweep("groups", Seeds);
 
-        Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         Assert.True(runs.Sum(run => run.AcknowledgedRecords) > Seeds);
     }
 
     [Fact]
-    public void A_seed_with_groups_replays_to_the_same_trace() =>
-        Assert.Equal(GroupScenario.Run(17).TraceHash, GroupScenario.Run(17, keepTrace: true).TraceHash);
+    public void A_seed_with_groups_replays_to_the_same_trace() => CleanRuns.AssertReplays("groups", 17);
 
     [Theory]
     [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_groups_is_caught(string name) =>
-        MistakeHunt.Catch($"groups/{name}", seed => GroupScenario.Run(seed, name), output);
+    public void A_planted_mistake_in_groups_is_caught(string name) => MistakeHunt.Catch("groups", name, output);
 }

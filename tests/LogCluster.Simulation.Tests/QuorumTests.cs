@@ -7,14 +7,13 @@ public sealed class QuorumTests(ITestOutputHelper output)
 {
     private const int Seeds = 400;
 
-    public static TheoryData<string> Mistakes => [.. QuorumMistakeList.Names];
+    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("quorum");
 
     [Fact]
     public void A_quorum_keeps_its_promises_under_every_fault()
     {
-        var runs = Enumerable.Range(1, Seeds).AsParallel().Select(seed => QuorumScenario.Run(seed)).ToList();
+        var runs = CleanRuns.Sweep("quorum", Seeds);
 
-        Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         Assert.All(runs, run => Assert.True(run.AcknowledgedRecords > 0));
     }
 
@@ -29,8 +28,7 @@ public sealed class QuorumTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_a_quorum_is_caught(string name) =>
-        MistakeHunt.Catch($"quorum/{name}", seed => QuorumScenario.Run(seed, name), output);
+    public void A_planted_mistake_in_a_quorum_is_caught(string name) => MistakeHunt.Catch("quorum", name, output);
 
     /// <summary>It takes four elections in a certain order, so it is the first to escape when the faults become tamer.</summary>
     [Fact]

@@ -7,26 +7,23 @@ public sealed class TransactionTests(ITestOutputHelper output)
 {
     private const int Seeds = 50;
 
-    public static TheoryData<string> Mistakes => [.. TransactionMistakeList.Names];
+    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("transactions");
 
     [Fact]
     public void Transactions_are_atomic_under_every_fault()
     {
-        var runs = Enumerable.Range(1, Seeds).AsParallel().Select(seed => TransactionScenario.Run(seed)).ToList();
+        var runs = CleanRuns.Sweep("transactions", Seeds);
 
-        Assert.Empty(runs.Where(run => run.Violation is not null).Select(run => $"seed {run.Seed}: {run.Violation}"));
         // A workload that does nothing would violate nothing.
         Assert.True(runs.Sum(run => run.AcknowledgedRecords) > Seeds * 100);
     }
 
     [Fact]
-    public void A_seed_with_transactions_replays_to_the_same_trace() =>
-        Assert.Equal(TransactionScenario.Run(17).TraceHash, TransactionScenario.Run(17, keepTrace: true).TraceHash);
+    public void A_seed_with_transactions_replays_to_the_same_trace() => CleanRuns.AssertReplays("transactions", 17);
 
     [Theory]
     [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_transactions_is_caught(string name) =>
-        MistakeHunt.Catch($"transactions/{name}", seed => TransactionScenario.Run(seed, name), output);
+    public void A_planted_mistake_in_transactions_is_caught(string name) => MistakeHunt.Catch("transactions", name, output);
 
     [Theory]
     [InlineData("loaded-groups-differ", "groups: ")]

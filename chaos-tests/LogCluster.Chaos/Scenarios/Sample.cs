@@ -5,7 +5,7 @@ namespace LogCluster.Chaos.Scenarios;
 
 internal sealed class Sample : Scenario
 {
-    public override string Summary => "One fault of each other scenario.";
+    public override string Summary => "One fault of each basic scenario.";
 
     public override string[] Settings => [.. Others.SelectMany(other => other.Settings)];
 
@@ -15,8 +15,9 @@ internal sealed class Sample : Scenario
 
     public override TimeSpan SilenceMax => Others.Max(other => other.SilenceMax);
 
-    /// <summary>Without the second scenario of power losses, whose settings contradict those of the first, and without AMQP.</summary>
-    private IEnumerable<Scenario> Others => All.Where(other => other is not (Sample or JournaledPowerLosses or Amqp));
+    /// <summary>The scenarios whose settings are compatible, and which require no special clients, disks or services.</summary>
+    private static IEnumerable<Scenario> Others =>
+        All.Where(other => other is Kills or Pauses or Partitions or Disks or PowerLosses or DamagedFiles or Clocks or Changes);
 
     public override IEnumerable<Fault> Plan(Cluster cluster, Random random)
     {

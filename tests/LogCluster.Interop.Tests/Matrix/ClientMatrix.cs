@@ -45,17 +45,17 @@ public abstract class ClientMatrix(MatrixFixture fixture)
 
 /// <summary>
 /// Runs on one node, with more than 10 MB in each codec. Each client writes and reads each codec, and reads each other client. <c>make
-/// ci-long</c> adds the remaining combinations of all three.
+/// ci-long</c> adds the remaining combinations of all three, and <c>make ci</c> rotates the codecs.
 /// </summary>
 public sealed class EveryClientReadsEveryOtherTests(MatrixFixture fixture) : ClientMatrix(fixture), IClassFixture<MatrixFixture>
 {
     private static readonly string[] Codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
 
     public static TheoryData<string, string, string> OtherClients =>
-        Cases(_ => Codecs, (writer, reader) => writer != Java && reader != Java, CoversPairs);
+        Cases(_ => Rotation.Select(Codecs), (writer, reader) => writer != Java && reader != Java, CoversPairs);
 
     public static TheoryData<string, string, string> KafkaConsole =>
-        Cases(_ => Codecs, (writer, reader) => writer == Java || reader == Java, CoversPairs);
+        Cases(_ => Rotation.Select(Codecs), (writer, reader) => writer == Java || reader == Java, CoversPairs);
 
     public static TheoryData<string, string, string> Remaining =>
         Cases(_ => Codecs, (_, _) => true, (writer, codec, reader) => !CoversPairs(writer, codec, reader));
