@@ -9,6 +9,7 @@ using static LogCluster.Broker.Tests.Support.Requests;
 
 namespace LogCluster.Broker.Tests.Failures;
 
+[Trait("Category", "Timing")]
 public sealed class SeparateBudgetsTests
 {
     private const int AnnouncedBytes = 100_000_000;

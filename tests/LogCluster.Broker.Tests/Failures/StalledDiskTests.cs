@@ -6,6 +6,7 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.Failures;
 
 /// <summary>A disk that neither fails nor answers. These tests need real threads, because the calls block.</summary>
+[Trait("Category", "Timing")]
 public sealed class StalledDiskTests
 {
     private static readonly (string Key, string Value) Limit = ("log.dir.failure.timeout.ms", "500");

@@ -11,6 +11,7 @@ namespace LogCluster.Broker.Tests.Failures;
 /// Topics come, go and move under load, with real threads. The simulator has only one thread, so it lets code overtake other code only at
 /// chosen points.
 /// </summary>
+[Trait("Category", "Timing")]
 public sealed class TopicStressTests
 {
     private const int Nodes = 3;

@@ -109,6 +109,7 @@ public sealed class GatewayIdentityTests
 
     /// <summary>With a real clock, because a request takes no virtual time.</summary>
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task The_time_of_a_forwarded_request_counts_in_the_quota_of_its_client()
     {
         await using var cluster = await ThreadedCluster.StartAsync(1);

@@ -5,7 +5,7 @@ using LogCluster.Simulation.Clusters;
 namespace LogCluster.Broker.Tests.Gateways;
 
 /// <summary>Clients that do not read, on real sockets: the simulated ones never fill up.</summary>
-[Trait("Category", "Slow")]
+[Trait("Category", "Timing")]
 public sealed class GatewayMemoryTests
 {
     private const int BatchBytes = 900_000;

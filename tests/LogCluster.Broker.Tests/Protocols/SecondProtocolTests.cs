@@ -159,7 +159,7 @@ public sealed class SecondProtocolTests : IDisposable
 
         /// <summary>On real threads: in virtual time no request takes time, and no disk blocks.</summary>
         [Fact]
-        [Trait("Category", "Slow")]
+        [Trait("Category", "Timing")]
         public async Task Request_time_counts_in_a_quota_and_a_stalled_disk_turns_clients_away()
         {
             using var answers = new ManualResetEventSlim();

@@ -47,6 +47,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task A_noisy_tenant_is_held_near_its_rate_while_another_is_not_slowed()
     {
         await StartAsync(nodes: 1);
@@ -64,6 +65,7 @@ public sealed class SecureClusterTests : IAsyncLifetime, IDisposable
 
     /// <summary>The simulator cannot show this: in it a request takes no time.</summary>
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task A_tenant_that_uses_too_much_time_pauses_for_a_second_at_most()
     {
         await StartAsync(nodes: 1);

@@ -9,6 +9,7 @@ namespace LogCluster.Interop.Monitoring;
 /// take minutes.
 /// </summary>
 [Trait("Category", "Long")]
+[Trait("Category", "Timing")]
 public sealed class ScrapeTests(ITestOutputHelper output)
 {
     private const int Topics = 5_000;

@@ -8,6 +8,7 @@ namespace LogCluster.Interop.Nodes;
 /// error except that the leader has changed, and the new leader must soon serve it. The test prints how long that takes. The limit is
 /// generous, because the machine is busy (in virtual time it is 200 ms: GracefulStopTests in tests/LogCluster.Broker.Tests).
 /// </summary>
+[Trait("Category", "Timing")]
 public sealed class GracefulStopTests(ITestOutputHelper output)
 {
     private const string Topic = "t";

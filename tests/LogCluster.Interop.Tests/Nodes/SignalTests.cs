@@ -12,6 +12,7 @@ public sealed class SignalTests
     [InlineData(20)]
     [InlineData(200)]
     [InlineData(2_000)]
+    [Trait("Category", "Timing")]
     public async Task SIGTERM_ends_a_node_that_waits_for_a_controller(int afterMs)
     {
         var port = Ports.Free();
@@ -60,6 +61,7 @@ public sealed class SignalTests
     }
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task All_nodes_of_a_cluster_stop_at_once_within_seconds()
     {
         await using var cluster = await BrokerCluster.StartAsync("num.partitions=12");
@@ -70,6 +72,7 @@ public sealed class SignalTests
     }
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task A_node_that_cannot_start_prints_the_reason_and_exits()
     {
         await using var running = await BrokerProcess.StartAsync();

@@ -18,6 +18,7 @@ public sealed class StartAndStopTests
     }
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task SIGTERM_stops_within_a_second_and_leaves_nothing_to_recover()
     {
         await using var broker = await BrokerProcess.StartAsync();

@@ -8,6 +8,7 @@ namespace LogCluster.Networking.Tests;
 /// <summary>These tests run alone, because they hold up the loop that all others share.</summary>
 [CollectionDefinition(nameof(EventLoopTests), DisableParallelization = true)]
 [Collection(nameof(EventLoopTests))]
+[Trait("Category", "Timing")]
 public sealed class EventLoopTests
 {
     private readonly TcpNetwork _network = new(new TcpNetworkOptions());
