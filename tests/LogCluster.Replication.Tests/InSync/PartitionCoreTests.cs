@@ -162,6 +162,34 @@ public sealed class PartitionCoreTests
         Assert.Equal(3, cluster[1].HighWatermark);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Below_min_ISR_a_replica_joins_only_after_it_has_fetched_the_backlog(bool restarts)
+    {
+        using var cluster = new ReplicaCluster(minInSyncReplicas: 3);
+        cluster.Replicate(1, 2, 3);
+        Shrink(cluster, 3);
+        cluster[3].FetchBytesMax = 1;
+        cluster[3].FetchFrom(cluster[1]);
+        for (var i = 0; i < 5; i++)
+            cluster[1].Produce(1, "backlog");
+        if (restarts)
+            cluster[3].BrokerEpoch = InSyncMember.UnknownEpoch;
+        else
+            cluster.Time.Advance(Lag);
+
+        while (cluster[3].End < cluster[1].End)
+        {
+            cluster[3].FetchFrom(cluster[1]);
+            Assert.Null(cluster[1].Partition.PendingProposal);
+        }
+
+        cluster[1].Produce(1, "constant load does not keep it out");
+        cluster[3].FetchFrom(cluster[1]);
+        Assert.True(cluster[1].Partition.PendingProposal?.Contains(new NodeId(3)));
+    }
+
     private static void Shrink(ReplicaCluster cluster, int lagging)
     {
         cluster[1].Produce(-1, "a");

@@ -42,6 +42,13 @@ internal class InSyncFailpoints : DivergenceFailpoints
         replicaEndOffset >= highWatermark && replicaEndOffset >= epochStartOffset;
 
     /// <summary>
+    /// Returns the offset that <see cref="MayJoin"/> uses as the high watermark. Below min.insync.replicas the high watermark stands still
+    /// while acks=1 appends continue. A replica that joined there could be elected, and discard that backlog (KAFKA-19996).
+    /// </summary>
+    public virtual long JoinOffset(long highWatermark, long catchUpTarget, bool isBelowMinInSync) =>
+        isBelowMinInSync ? Math.Max(highWatermark, catchUpTarget) : highWatermark;
+
+    /// <summary>
     /// Returns the time from which a fetch renews the leader lease. Its arrival proves nothing: TCP may retransmit it after a failover.
     /// </summary>
     public virtual long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => sentAfterMs;

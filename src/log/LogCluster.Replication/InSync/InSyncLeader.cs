@@ -150,11 +150,14 @@ internal sealed class InSyncLeader
     public bool HasLease(int minInSyncReplicas, long monotonicMs)
     {
         // Below min.insync.replicas the controller may also elect a former member of the ISR (KIP-966).
-        var isBelowMin = InSync.Members.Length < _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
+        var isBelowMin = IsBelowMin(minInSyncReplicas);
         return _followers
             .Where(follower => isBelowMin || InSync.Members.Contains(follower.Broker) || InSync.Pending?.Contains(follower.Broker) == true)
             .All(follower => monotonicMs <= follower.LeaseEndMs);
     }
+
+    private bool IsBelowMin(int minInSyncReplicas) =>
+        InSync.Members.Length < _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
 
     /// <summary>False when no other in-sync replica has fetched for a while. True alone does not rule out a successor.</summary>
     public bool HasFollowerContact(long monotonicMs) =>
@@ -163,13 +166,21 @@ internal sealed class InSyncLeader
         || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && monotonicMs <= follower.LeaseEndMs);
 
     /// <summary>Proposes adding a replica that has caught up; null when it has not, or a proposal is open.</summary>
-    public InSyncProposal? ProposeJoin(FollowerProgress follower, long highWatermark)
+    /// <remarks>Call it once for each fetch.</remarks>
+    public InSyncProposal? ProposeJoin(FollowerProgress follower, long highWatermark, long logEndOffset, int minInSyncReplicas)
     {
+        if (InSync.Members.Contains(follower.Broker))
+        {
+            follower.ClearCatchUpTarget();
+            return null;
+        }
+
+        var target = follower.RenewCatchUpTarget(logEndOffset, _parameters.ReplicaLagMsMax);
+        var joinOffset = _parameters.Failpoints.JoinOffset(highWatermark, target, IsBelowMin(minInSyncReplicas));
         var joins =
             !IsRecovering
             && InSync.Pending is null
-            && !InSync.Members.Contains(follower.Broker)
-            && _parameters.Failpoints.MayJoin(follower.EndOffset, highWatermark, EpochStartOffset)
+            && _parameters.Failpoints.MayJoin(follower.EndOffset, joinOffset, EpochStartOffset)
             && IsEligible(follower);
         return joins ? Propose(InSync.Members.Append(follower.Broker)) : null;
     }
@@ -252,6 +263,9 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
 
     private long _lastProgressMs = Never;
 
+    /// <summary>The previous fetch, if the replica was outside the ISR then.</summary>
+    private (long LeaderEndOffset, long MonotonicMs, long? BrokerEpoch)? _catchUpTarget;
+
     public NodeId Broker => broker;
 
     public long LogStartOffset { get; private set; } = Unknown;
@@ -284,6 +298,21 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
         (LogStartOffset, BrokerEpoch, LacksSpace) = (fetch.LogStartOffset, fetch.BrokerEpoch, fetch.LacksSpace);
         return true;
     }
+
+    /// <summary>
+    /// Returns the offset that the latest fetch must reach to have no backlog. Under constant load a replica never reaches the current log
+    /// end offset, so the one at its previous fetch suffices, unless an outage lies between both fetches.
+    /// </summary>
+    public long RenewCatchUpTarget(long leaderEndOffset, long lagMsMax)
+    {
+        var previous = _catchUpTarget;
+        _catchUpTarget = (leaderEndOffset, LastFetchMs, BrokerEpoch);
+        return previous is { } target && target.BrokerEpoch == BrokerEpoch && LastFetchMs - target.MonotonicMs <= lagMsMax
+            ? target.LeaderEndOffset
+            : leaderEndOffset;
+    }
+
+    public void ClearCatchUpTarget() => _catchUpTarget = null;
 
     /// <summary>The replica has the whole log, or had it within the time limit.</summary>
     public bool IsCaughtUp(long leaderEndOffset, long monotonicMs, long lagMsMax) =>

@@ -356,7 +356,7 @@ public sealed class Partition
         {
             if (Leader?.Epoch != epoch)
                 return false;
-            var isNoted = _core.TryNoteFetch(fetch, logEndOffset, _context.MonotonicMs, out var proposal);
+            var isNoted = _core.TryNoteFetch(fetch, logEndOffset, _settings.MinInSyncReplicas, _context.MonotonicMs, out var proposal);
             if (!isNoted)
                 return false;
             SignalProposal(proposal);

@@ -81,7 +81,13 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// the metadata does not have the replica.
     /// </summary>
     /// <param name="proposal">The change of the ISR that follows from the fetch; null without one.</param>
-    public bool TryNoteFetch(in ReplicaFetch fetch, long logEndOffset, long monotonicMs, out InSyncProposal? proposal)
+    public bool TryNoteFetch(
+        in ReplicaFetch fetch,
+        long logEndOffset,
+        int minInSyncReplicas,
+        long monotonicMs,
+        out InSyncProposal? proposal
+    )
     {
         proposal = null;
         if (_leader?.Find(fetch.Replica) is not { } follower)
@@ -90,7 +96,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         if (!isCurrent)
             return false;
         _leader.RenewLease(follower, fetch, monotonicMs);
-        proposal = _leader.ProposeRecovered() ?? _leader.ProposeJoin(follower, HighWatermark);
+        proposal = _leader.ProposeRecovered() ?? _leader.ProposeJoin(follower, HighWatermark, logEndOffset, minInSyncReplicas);
         return true;
     }
 
