@@ -132,6 +132,9 @@ public static class EventIds
     public const int StartedFromBucket = 4024;
     public const int StartFromBucketFailed = 4025;
     public const int TruncatedRecordsSaved = 4030;
+    public const int RefetchStarted = 4041;
+    public const int RefetchCompleted = 4042;
+    public const int RefetchPostponed = 4043;
 
     // 5000: groups
     public const int GroupsLoaded = 5001;

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.Replication.Snapshots;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Replication;
 
@@ -54,6 +55,9 @@ public interface IReplicatedLog
     /// and <see cref="IOException"/> when the disk fails.
     /// </summary>
     IByteRegion? Read(long offset, int bytesMax);
+
+    /// <summary>Changes when compaction removes a tombstone or a transaction marker.</summary>
+    CompactionMark Mark => CompactionMark.None;
 
     /// <summary>Which parts of transactions the log accepts; null where there are no transactions.</summary>
     TransactionVerification? Transactions => null;

@@ -3,6 +3,7 @@ using LogCluster.Core.Waiting;
 using LogCluster.Records;
 using LogCluster.Replication;
 using LogCluster.Replication.Snapshots;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.StateMachines;
 
@@ -13,6 +14,9 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     private static int ReadBytesMax => Knob.Of(1 << 20);
 
     private SnapshotLoad? _load;
+
+    /// <summary>The mark of the log before the previous read.</summary>
+    private CompactionMark? _mark;
 
     /// <summary>The offset of the first record that the machine has not applied.</summary>
     public long NextOffset { get; private set; }
@@ -63,6 +67,7 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
 
     private void ReadFrom(long from, long upToOffset)
     {
+        var markBeforeRead = log.Mark;
         using var region = log.Read(from, ReadBytesMax);
         if (region is null)
         {
@@ -71,6 +76,14 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
             return;
         }
 
+        // Compaction has overtaken the load, and may have removed the tombstone or marker of an applied record.
+        if (log.Mark.Invalidates(NextOffset, _mark))
+        {
+            Reset();
+            return;
+        }
+
+        _mark = markBeforeRead;
         var bytes = new byte[region.Length];
         region.CopyTo(0, bytes);
         ApplyBatches(bytes, upToOffset);

@@ -28,6 +28,18 @@ public sealed class CatchingUpTests
     }
 
     [Fact]
+    public void A_load_starts_over_when_compaction_removes_a_tombstone_ahead_of_it()
+    {
+        Append("deleted");
+        Append("its tombstone");
+        Append("retained");
+        _fixture.Log.CompactsAt = 1;
+        _fixture.Start();
+        Assert.Equal(["retained"], _fixture.Machine.Open);
+        _fixture.Stop();
+    }
+
+    [Fact]
     public void Commands_wait_until_the_whole_log_is_applied()
     {
         for (var i = 0; i < 500; i++)

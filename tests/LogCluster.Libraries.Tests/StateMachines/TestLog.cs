@@ -5,6 +5,7 @@ using LogCluster.Core.Wire;
 using LogCluster.Records;
 using LogCluster.Replication;
 using LogCluster.Replication.Snapshots;
+using LogCluster.Storage.Checkpoints;
 using Microsoft.Win32.SafeHandles;
 
 namespace LogCluster.StateMachines.Tests;
@@ -92,10 +93,21 @@ internal sealed class TestLog : IReplicatedLog
     /// <summary>True when the files of the log are gone.</summary>
     public bool IsUnreadable { get; set; }
 
+    public CompactionMark Mark { get; private set; } = CompactionMark.None;
+
+    /// <summary>Just before a read of this offset, a compaction removes its batch and all earlier batches.</summary>
+    public long? CompactsAt { get; set; }
+
     public IByteRegion? Read(long offset, int bytesMax)
     {
         ObjectDisposedException.ThrowIf(IsUnreadable, this);
-        var at = _batches.FindLastIndex(batch => batch.BaseOffset <= offset);
+        if (offset == CompactsAt)
+        {
+            _batches.RemoveAll(batch => batch.BaseOffset <= offset);
+            Mark = new(offset + 1, Id: 1);
+        }
+
+        var at = Math.Max(0, _batches.FindLastIndex(batch => batch.BaseOffset <= offset));
         return offset >= LogEndOffset ? null : new Region(_batches[at].Bytes);
     }
 

@@ -10,7 +10,8 @@ public sealed class UnknownFilesTests
 
     /// <summary>The names that the node may take over: its temporary files, and the files that it derives from a log.</summary>
     private const string OwnNames =
-        @"(\.tmp|\.cleaned|\.swap|\.deleted|index|\.snapshot|-checkpoint|-checksums|gapless-range|_cleanshutdown|meta\.properties)$";
+        @"(\.tmp|\.cleaned|\.swap|\.deleted|index|\.snapshot|-checkpoint|-checksums|gapless-range|compaction-mark"
+        + @"|_cleanshutdown|meta\.properties)$";
 
     [Fact]
     [Trait("Category", "Slow")]

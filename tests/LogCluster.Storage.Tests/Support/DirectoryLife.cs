@@ -42,6 +42,8 @@ internal sealed class DirectoryLife : IDisposable
         life => life.Restart(isClean: true),
         life => life.Crash(damagedSegment: 6),
         life => life.Log.TruncateFullyAndStartAt(100, NowMs),
+        life => life.Log.Marks.RequireRefetch(),
+        life => life.Directory.Replacements.Install(life.Directory.Replacements.Create(Partition, new Uuid(7), Config, NowMs), NowMs),
         life => life.Directory.MarkStray(Partition),
         life => life.Directory.Futures.GetOrCreate(Partition, new Uuid(7), Config, NowMs),
         life => life.Directory.Futures.Promote(Partition, NowMs),

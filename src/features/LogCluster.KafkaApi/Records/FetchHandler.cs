@@ -64,7 +64,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
             var follower = options.Replica == NodeId.None ? null : _followers.GetValue(context.Connection, static _ => new());
             options = options with { SentAfterMs = follower?.EarliestSendMs(request) };
             using var round = await service.FetchAsync(context.Client, options, session?.Targets ?? targets!);
-            var response = Respond(round, session, isFull: session is null || request.SessionEpoch == 0);
+            var response = Respond(round, session, isFull: session is null || request.SessionEpoch == 0, request.WantsMarks);
             if (context.Version >= CurrentLeaderVersion)
                 HintAtLeaders(response, context);
             follower?.OnResponse(time.MonotonicMs());
@@ -105,7 +105,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         return targets;
     }
 
-    private static FetchResponse Respond(FetchRound round, FetchSession? session, bool isFull)
+    private static FetchResponse Respond(FetchRound round, FetchSession? session, bool isFull, bool wantsMarks)
     {
         var response = new FetchResponse { SessionId = session?.Id ?? 0 };
         FetchResponse.FetchableTopicResponse? topic = null;
@@ -124,7 +124,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
                 response.Responses.Add(topic);
             }
 
-            topic.Partitions.Add(Describe(target, isHere, read));
+            topic.Partitions.Add(Describe(target, isHere, read, wantsMarks));
             if (read.LengthBytes > 0)
                 session?.Targets.MoveToEnd(target);
         }
@@ -140,7 +140,7 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         || read.HighWatermark != target.SentHighWatermark
         || read.LogStartOffset != target.SentLogStartOffset;
 
-    private static FetchResponse.PartitionData Describe(FetchTarget target, bool isHere, in PartitionRead read)
+    private static FetchResponse.PartitionData Describe(FetchTarget target, bool isHere, in PartitionRead read, bool wantsMark)
     {
         var data = new FetchResponse.PartitionData
         {
@@ -167,6 +167,8 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
         };
         if (read.Diverging is { } diverging)
             data.DivergingEpoch = new() { Epoch = diverging.Epoch.Value, EndOffset = diverging.Offset };
+        if (wantsMark && read.Mark is { } mark)
+            (data.MarkEndOffset, data.MarkId) = mark;
         return data;
     }
 

@@ -10,6 +10,7 @@ using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Records;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -24,6 +25,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
 
     /// <summary>
     /// The staleness at which the cache is reloaded. An older cache could miss a tombstone, which compaction removes after an hour.
+    /// This limit covers 0.11.0 leaders, which report no compaction mark.
     /// </summary>
     private const int AgeMsMax = 1_200_000;
 
@@ -194,6 +196,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
         var state = new Topology(routes: true);
         var topicId = Topic?.Id;
         var offset = 0L;
+        CompactionMark? previousMark = null;
         for (var heardMs = node.MonotonicMs; !node.IsStopped && Topic?.Id == topicId && node.MonotonicMs - heardMs < AgeMsMax; )
         {
             var askedMs = node.MonotonicMs;
@@ -205,8 +208,10 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
             }
 
             Volatile.Write(ref _lastHeardMs, node.MonotonicMs);
-            if (response.HasDiverged)
+            var mark = CompactionMark.FromWire(response.MarkEndOffset, response.MarkId);
+            if (response.HasDiverged || mark?.Invalidates(offset, previousMark) == true)
                 break;
+            previousMark = mark;
             Volatile.Write(ref _seenOffset, response.NextOffset);
             Apply(response.Batches.Span, state);
             if (response.NextOffset != offset)

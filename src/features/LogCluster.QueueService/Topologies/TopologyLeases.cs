@@ -90,6 +90,8 @@ internal sealed class TopologyLeases(Partition partition, AmqpContext node)
             var bytes = new byte[slice?.Length ?? 0];
             slice?.CopyTo(0, bytes);
             response.Batches = bytes;
+            if (read.Mark is { } mark)
+                (response.MarkEndOffset, response.MarkId) = mark;
             response.NextOffset = slice is null ? committed : read.NextOffset;
         }
 

@@ -13,9 +13,12 @@ public sealed class FollowerAppends
     private readonly PartitionCore _core;
     private readonly Lock _lock;
     private readonly ReplicationContext _context;
+    private readonly RemovalCheck _removals;
+    private Partition? _replacement;
+    private volatile bool _isCompleteReplacement;
 
     internal FollowerAppends(Partition partition, PartitionCore core, Lock partitionLock, ReplicationContext context) =>
-        (_partition, _core, _lock, _context) = (partition, core, partitionLock, context);
+        (_partition, _core, _lock, _context, _removals) = (partition, core, partitionLock, context, new(partition.Log, context));
 
     private PartitionLog Log => _partition.Log;
 
@@ -23,7 +26,49 @@ public sealed class FollowerAppends
 
     private LogState LogState => new(Log.LogStartOffset, Log.LogEndOffset, Log.LeaderEpochs);
 
-    /// <summary>Where this follower's next fetch begins; null while it does not follow, or its log needs repair first.</summary>
+    /// <summary>
+    /// The hidden partition that fetches for this one during a refetch. Null without a refetch, and once its leader epoch has ended.
+    /// </summary>
+    public Partition? Replacement
+    {
+        get
+        {
+            lock (_lock)
+            {
+                if (_replacement is { } known && (known.IsClosed || !_core.Follows(known.Leadership.Epoch)))
+                    _replacement = null;
+                return _replacement;
+            }
+        }
+    }
+
+    /// <summary>
+    /// Whether this is a <see cref="Replacement"/> that has all committed records. It then stops fetching, because its next fetch would add
+    /// the replica to the ISR while the old log is still in use.
+    /// </summary>
+    public bool IsCompleteReplacement => _isCompleteReplacement;
+
+    /// <summary>Creates the <see cref="Replacement"/> on an empty log. The caller closes it.</summary>
+    /// <param name="leadership">The metadata under which this replica follows.</param>
+    public Partition BeginRefetch(PartitionLog empty, PartitionSettings settings, PartitionLeadership leadership)
+    {
+        Invariant.Check(empty.View.IsEmpty && leadership.Leader != _context.Self && !_context.IsReplacement);
+        var context = _context with
+        {
+            IsReplacement = true,
+            Changed = null,
+            ReplicaFailed = null,
+            RefetchChanged = _ => _context.RefetchChanged?.Invoke(_partition),
+        };
+        var replacement = new Partition(_partition.TopicId, empty, settings, leadership, context);
+        lock (_lock)
+            return _replacement = replacement;
+    }
+
+    /// <summary>Whether the log must not change until the next step of a refetch.</summary>
+    private bool AwaitsRefetch => Log.Marks.RequiresRefetch || _isCompleteReplacement;
+
+    /// <summary>Where this follower's next fetch begins; null while it does not follow, or its log awaits a repair or a refetch.</summary>
     public FollowerPosition? Position
     {
         get
@@ -31,7 +76,7 @@ public sealed class FollowerAppends
             lock (_lock)
             {
                 var leadership = Leadership;
-                return _partition.Faults.NeedsRepair || !_core.Follows(leadership.Epoch)
+                return _partition.Faults.NeedsRepair || AwaitsRefetch || !_core.Follows(leadership.Epoch)
                     ? null
                     : new FollowerPosition(
                         leadership.Leader,
@@ -54,7 +99,7 @@ public sealed class FollowerAppends
         _context.Interleave?.Invoke();
         lock (_lock)
         {
-            if (!_core.Follows(epoch))
+            if (!_core.Follows(epoch) || AwaitsRefetch)
                 return new(ErrorCode.FencedLeaderEpoch);
             try
             {
@@ -77,6 +122,16 @@ public sealed class FollowerAppends
 
     private FollowOutcome Append(in FollowerStep step, in FetchedPartition response)
     {
+        if (!step.Batches.IsEmpty)
+        {
+            var isAdmitted = _removals.TryAdmit(response, step.Batches.Span);
+            if (!isAdmitted)
+            {
+                RequireRefetch();
+                return new(ErrorCode.None);
+            }
+        }
+
         if (step.RestartAt is { } start)
             Log.TruncateFullyAndStartAt(start, _context.WallClockMs);
         // A full disk may have no room for the new batches until the deleted ones are gone.
@@ -95,7 +150,25 @@ public sealed class FollowerAppends
             _partition.Faults.OnSpaceFreed();
         }
 
-        return new(FollowBounds(response));
+        var error = FollowBounds(response);
+        if (Log.LogEndOffset >= response.HighWatermark && !Log.Marks.IsPartialCopy)
+            OnCaughtUp(response.RequestedAtMs);
+        return new(error);
+    }
+
+    private void OnCaughtUp(long wallClockMs)
+    {
+        _removals.OnCaughtUp(wallClockMs);
+        if (!_context.IsReplacement)
+            return;
+        _isCompleteReplacement = true;
+        _context.RefetchChanged?.Invoke(_partition);
+    }
+
+    private void RequireRefetch()
+    {
+        Log.Marks.RequireRefetch();
+        _context.RefetchChanged?.Invoke(_partition);
     }
 
     /// <summary>Takes over the high watermark and the log start offset, as far as this log reaches.</summary>
@@ -123,6 +196,8 @@ public sealed class FollowerAppends
             && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
         if (isSaved)
             TruncatedRecords.Save(Log, offset);
+        if (_removals.UndoesCompaction(offset))
+            RequireRefetch();
         Log.TruncateTo(offset, _context.WallClockMs);
         var lost = _core.OnTruncated(Log.LogEndOffset);
         _partition.PublishHighWatermark();
@@ -138,7 +213,7 @@ public sealed class FollowerAppends
         FollowOutcome outcome;
         lock (_lock)
         {
-            if (!_core.Follows(epoch))
+            if (!_core.Follows(epoch) || AwaitsRefetch)
                 return new(ErrorCode.FencedLeaderEpoch);
             try
             {

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Replication.InSync;
 
@@ -52,6 +53,23 @@ internal class InSyncFailpoints : DivergenceFailpoints
     /// Returns the time from which a fetch renews the leader lease. Its arrival proves nothing: TCP may retransmit it after a failover.
     /// </summary>
     public virtual long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => sentAfterMs;
+
+    /// <summary>Returns the mark that a leader sends to its followers. With null, it behaves as Kafka and 0.11.0 do.</summary>
+    public virtual CompactionMark? ReportedMark(CompactionMark? mark) => mark;
+
+    /// <summary>Returns whether the leader's mark requires a follower to refetch its log.</summary>
+    public virtual bool MayHaveMissedRemoval(CompactionMark leaderMark, long logEndOffset, CompactionMark ownMark) =>
+        leaderMark.Invalidates(logEndOffset, ownMark);
+
+    /// <summary>Returns whether a leader that reports no mark had time to remove a tombstone that the follower lacks.</summary>
+    public virtual bool WasOfflineTooLong(long offlineMs, long offlineMsMax) => offlineMs >= offlineMsMax;
+
+    /// <summary>
+    /// Returns the offset from which a leader retains tombstones and markers for a fetching follower. Any removal changes the mark, and
+    /// would restart a copy that is still below it.
+    /// </summary>
+    public virtual long RetainedFromOffset(long followerEndOffset, CompactionMark mark) =>
+        followerEndOffset < mark.EndOffset ? 0 : followerEndOffset;
 
     /// <summary>A damaged part of a log is repaired when another replica has given all of its records.</summary>
     public virtual bool IsRepaired(long copiedUpTo, long endOffset) => copiedUpTo == endOffset;

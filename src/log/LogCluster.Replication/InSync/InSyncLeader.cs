@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using LogCluster.Core;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Replication.InSync;
 
@@ -15,6 +16,9 @@ internal sealed class InSyncLeader
     /// Followers fetch every half second or more often. The controller waits longer before it replaces a leader that is silent.
     /// </summary>
     public const int LeaseMs = 3_000;
+
+    /// <summary>A follower counts as fetching for this long after a fetch, which covers the pauses of a replication throttle.</summary>
+    private const int FetchingMs = 60_000;
 
     private readonly ReplicaParameters _parameters;
     private readonly long _startedMs;
@@ -245,6 +249,14 @@ internal sealed class InSyncLeader
 
         return logStartOffset;
     }
+
+    /// <inheritdoc cref="Partition.FindRetainedFromOffset"/>
+    public long FindRetainedFromOffset(CompactionMark mark, long monotonicMs) =>
+        _followers
+            .Where(follower => IsEligible(follower) && monotonicMs - follower.LastFetchMs <= FetchingMs)
+            .Select(follower => _parameters.Failpoints.RetainedFromOffset(follower.EndOffset, mark))
+            .DefaultIfEmpty(long.MaxValue)
+            .Min();
 
     /// <summary>The in-sync followers that have an offset, as far as this leader knows.</summary>
     public IEnumerable<ReplicaView> FollowersWith(long offset, long monotonicMs) =>

@@ -130,6 +130,16 @@ public sealed class Partition
     /// <summary>Retention and compaction may work below this offset.</summary>
     public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, Backup.CopiedOffset) : HighWatermark.Current;
 
+    /// <summary>
+    /// Returns the offset from which compaction must retain tombstones and transaction markers, so that running copies can complete. A
+    /// follower that is offline or out of disk space retains nothing (decision 0041).
+    /// </summary>
+    public long FindRetainedFromOffset()
+    {
+        lock (_lock)
+            return Log.Marks.IsPartialCopy ? 0 : Leader?.FindRetainedFromOffset(Log.Marks.Current, _context.MonotonicMs) ?? long.MaxValue;
+    }
+
     /// <summary>True while this node leads the partition and its log accepts appends.</summary>
     public bool CanAppend => !_isClosed && Leader is not null && !Log.IsFailed;
 

@@ -4,6 +4,7 @@ using LogCluster.Core.Security;
 using LogCluster.Core.Waiting;
 using LogCluster.Records;
 using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Segments;
 
@@ -54,6 +55,7 @@ public sealed class PartitionReads
                 HasMore = read.Error == ErrorCode.None && read.NextOffset < end,
                 IsRemote = read.IsRemote,
                 Loading = read.Loading,
+                Mark = MarkOf(read),
             };
         }
         catch (IOException e)
@@ -106,7 +108,12 @@ public sealed class PartitionReads
             if (isCurrent && noteProgress)
                 isCurrent = _partition.TryNoteFetch(fetch, leader.Epoch, endOffset);
             if (isCurrent)
-                return found with { Slice = read.Slice, HasMore = read.NextOffset < endOffset };
+                return found with
+                {
+                    Slice = read.Slice,
+                    HasMore = read.NextOffset < endOffset,
+                    Mark = _context.Failpoints.ReportedMark(MarkOf(read)),
+                };
             read.Slice?.Dispose();
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         }
@@ -115,6 +122,8 @@ public sealed class PartitionReads
             return Fail(e, fetch.Offset);
         }
     }
+
+    private CompactionMark? MarkOf(in ReadResult read) => Log.Config.Compacts || read.Mark?.EndOffset > 0 ? read.Mark : null;
 
     private OffsetAndEpoch? DivergenceOf(in ReplicaFetch fetch) =>
         _context.Failpoints.DivergenceOf(
@@ -265,6 +274,9 @@ public readonly record struct PartitionRead(
 
     /// <summary>Where the log of the replica that fetched diverges from this one (KIP-595). There is no slice then.</summary>
     public OffsetAndEpoch? Diverging { get; init; }
+
+    /// <summary>The mark of the log that the records come from. Null without records, and for a log without compaction.</summary>
+    public CompactionMark? Mark { get; init; }
 
     /// <summary>The aborted transactions in the slice, for read_committed; null for read_uncommitted.</summary>
     public IReadOnlyList<AbortedTransaction>? AbortedTransactions { get; init; }

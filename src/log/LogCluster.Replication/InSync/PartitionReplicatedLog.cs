@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Core.Wire;
 using LogCluster.Storage;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Replication.InSync;
 
@@ -28,6 +29,8 @@ public sealed class PartitionReplicatedLog(Partition partition, LeaderEpoch epoc
     public int BatchBytesMax => partition.Log.Config.SegmentBytes;
 
     public OffsetMonitor HighWatermark => partition.HighWatermark;
+
+    public CompactionMark Mark => partition.Log.Marks.Current;
 
     public TransactionVerification Transactions => partition.Transactions;
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using LogCluster.Core;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Replication.InSync;
 
@@ -48,7 +49,14 @@ public readonly record struct FetchedPartition(
     long HighWatermark,
     long LogStartOffset,
     OffsetAndEpoch? Diverging
-);
+)
+{
+    /// <inheritdoc cref="PartitionRead.Mark"/>
+    public CompactionMark? Mark { get; init; }
+
+    /// <summary>The follower sent its request at or after this wall clock time, in milliseconds since 1970.</summary>
+    public long RequestedAtMs { get; init; }
+}
 
 /// <summary>
 /// The result of applying a leader's response. Errors: FENCED_LEADER_EPOCH when the replica does not follow in that epoch any more,

@@ -26,6 +26,15 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     public Action<Partition, Exception>? ReplicaFailed { get; init; }
 
     /// <summary>
+    /// Called when a follower's log requires a refetch, and when its replacement is complete or has itself become invalid. May be called
+    /// from any thread, and must not block.
+    /// </summary>
+    public Action<Partition>? RefetchChanged { get; init; }
+
+    /// <summary>Whether the partition is a <see cref="FollowerAppends.Replacement"/>.</summary>
+    internal bool IsReplacement { get; init; }
+
+    /// <summary>
     /// Called where another thread may overtake an append or a read: after the role was checked and before the lock is taken. The simulator
     /// runs something else there; production sets nothing.
     /// </summary>

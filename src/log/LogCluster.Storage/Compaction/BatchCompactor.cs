@@ -16,6 +16,13 @@ internal sealed class BatchCompactor(
 ) : IDisposable
 {
     private readonly RecordBatchBuilder _builder = new();
+    private long _removedEndOffset;
+
+    /// <summary>Tombstones and markers from this offset on remain even after their horizon.</summary>
+    public long RetainedFromOffset { get; init; } = long.MaxValue;
+
+    /// <summary>Returns the offset after the last tombstone or marker that has expired since the previous call; 0 for none.</summary>
+    public long TakeRemovedEndOffset() => Interlocked.Exchange(ref _removedEndOffset, 0);
 
     /// <summary>The batch as it remains; empty when it goes. Valid until the next call.</summary>
     /// <param name="isObsolete">No record of the batch counts: its transaction was aborted, or for a marker, is empty.</param>
@@ -23,7 +30,7 @@ internal sealed class BatchCompactor(
     public ReadOnlyMemory<byte> Compact(ReadOnlyMemory<byte> batch, in RecordBatchView view, bool isObsolete, bool mustStay)
     {
         var header = view.Header;
-        var isOver = header.DeleteHorizonMs <= wallClockMs;
+        var isOver = IsOver(header);
         // A retention without an end would overflow to a horizon in the past.
         var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs <= long.MaxValue - wallClockMs;
         var needsHorizon = header.IsControl && isObsolete && lacksHorizon;
@@ -40,6 +47,10 @@ internal sealed class BatchCompactor(
                 {
                     retained++;
                     needsHorizon |= mayGetHorizon && records.Current.Value.IsNull;
+                }
+                else if (isOver && (header.IsControl || (!dropsAll && Remains(records.Current, isOver: false))))
+                {
+                    _removedEndOffset = header.NextOffset;
                 }
             }
 
@@ -70,9 +81,11 @@ internal sealed class BatchCompactor(
     /// <param name="isObsolete">See <see cref="Compact"/>.</param>
     public bool MustKeep(in RecordBatchHeader batch, in RecordView record, bool isObsolete)
     {
-        var isOver = batch.DeleteHorizonMs <= wallClockMs;
+        var isOver = IsOver(batch);
         return batch.IsControl ? !(isObsolete && isOver) : !isObsolete && Remains(record, isOver);
     }
+
+    private bool IsOver(in RecordBatchHeader batch) => batch.DeleteHorizonMs <= wallClockMs && batch.LastOffset < RetainedFromOffset;
 
     private bool Remains(in RecordView record, bool isOver) => record.Offset >= rule.EndOffset || rule.Keeps(record, isOver);
 

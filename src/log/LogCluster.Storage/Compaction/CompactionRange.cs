@@ -17,15 +17,15 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
 
     /// <summary>
     /// Finds the part of a log that can be compacted. Null when there is nothing to compact, for a log without
-    /// <c>cleanup.policy=compact</c>, and while the log moves. Records that are not durable have to wait: a power loss could take the
-    /// latest record of a key after its older ones were removed. So do those above the last stable offset, whose transactions may still be
-    /// aborted.
+    /// <c>cleanup.policy=compact</c>, and while the log moves or is refetched. Records that are not durable have to wait: a power loss
+    /// could take the latest record of a key after its older ones were removed. So do those above the last stable offset, whose
+    /// transactions may still be aborted.
     /// </summary>
     public static CompactionRange? Find(PartitionLog log, long highWatermark, long wallClockMs)
     {
         var truncations = log.Swaps.Truncations;
         var (view, config, compactedOffset) = (log.View, log.Config, log.CompactedOffset ?? 0);
-        if (!config.Compacts || !log.IsUsable || log.IsMoving)
+        if (!config.Compacts || !log.IsUsable || log.IsMoving || log.Marks.RequiresRefetch)
             return null;
         var stableOffset = Math.Min(view.LastStableOffset(highWatermark), log.RecoveryPoint);
         var firstDirty = Math.Max(compactedOffset, view.BaseOffset);

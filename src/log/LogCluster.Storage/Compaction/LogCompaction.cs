@@ -14,6 +14,9 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     /// <summary>Receives the offset of a damaged batch that ended the run. The log serves that batch no more.</summary>
     public Action<long>? Damaged { get; init; }
 
+    /// <summary>Returns the offset from which tombstones and markers must remain, because a follower has yet to fetch them.</summary>
+    public Func<long> RetainedFromOffset { get; init; } = () => long.MaxValue;
+
     public long BytesRead { get; private set; }
 
     public long BytesWritten { get; private set; }
@@ -41,7 +44,10 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             yield break;
         var transactions = new CompactedTransactions(aborted);
         var producers = log.GetActiveProducers(wallClockMs).ToDictionary(producer => producer.ProducerId);
-        using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, wallClockMs);
+        using var compactor = new BatchCompactor(latest, producers, log.Config.DeleteRetentionMs, wallClockMs)
+        {
+            RetainedFromOffset = RetainedFromOffset(),
+        };
         var check = new MergeCheck(log.Disk, compactor, new CompactedTransactions(aborted));
         foreach (
             var group in SegmentGroups.Of(
@@ -54,10 +60,14 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
             using var merge = new SegmentMerge(log, group, segment => Read(view, segment), transactions, compactor, wallClockMs);
             foreach (var bytes in merge.Run().Concat(check.Run(group, merge.Merged)))
                 yield return bytes;
+            var removedEndOffset = compactor.TakeRemovedEndOffset();
+            // A follower has begun to fetch during this run. The next run retains its tombstones.
+            if (removedEndOffset > RetainedFromOffset())
+                yield break;
             BytesRead += group.Sum(segment => (long)segment.SizeBytes);
             BytesWritten += merge.Merged.SizeBytes;
             // The log was truncated meanwhile, lost old segments, moves, or is compacted no more. The next run reads it again.
-            if (!log.Swaps.TryReplace(group, merge.Merged, range.Truncations))
+            if (!log.Swaps.TryReplace(group, merge.Merged, range.Truncations, removedEndOffset: removedEndOffset))
                 yield break;
             // Otherwise the disk would need room for a second copy of the whole log.
             leases.Release(group);

@@ -12,12 +12,14 @@ internal sealed class DirectoryLogs
     private readonly Random _random;
     private readonly bool _wasCleanlyClosed;
     private readonly ILogDirectoryObserver? _observer;
+    private long _lastMarkId;
 
     public DirectoryLogs(WatchedDisk disk, string path, Random random, bool wasCleanlyClosed, ILogDirectoryObserver? observer)
     {
         (Disk, Path, _random, _wasCleanlyClosed, _observer) = (disk, path, random, wasCleanlyClosed, observer);
         Checkpoints = new LogCheckpoints(disk, path, OfPartitions, UnopenedPartitions);
         Removed = new RemovedLogs(disk, path, random);
+        _lastMarkId = random.NextInt64(long.MaxValue / 2);
     }
 
     public Lock Sync { get; } = new();
@@ -64,6 +66,13 @@ internal sealed class DirectoryLogs
 
     public string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
+    /// <summary>Returns a new <see cref="LogOpenOptions.MarkIdBase"/>. Each process counts from a random number. Thread-safe.</summary>
+    public long ReserveMarkIds() => Interlocked.Add(ref _lastMarkId, uint.MaxValue);
+
+    /// <summary>Returns an unused path for a directory of this kind.</summary>
+    public string NewPath(TopicPartition partition, PartitionDirectoryKind kind) =>
+        PathOf(PartitionDirectoryName.Make(partition, kind, _random));
+
     public PartitionLog Open(string name, TopicPartition partition, LogConfig config, long wallClockMs, bool isOnlyCopy = false)
     {
         var directory = PathOf(name);
@@ -81,6 +90,7 @@ internal sealed class DirectoryLogs
                 HighWatermark = Checkpoints.HighWatermarks.GetValueOrDefault(partition),
                 CompactedOffset = Checkpoints.CompactedOffsetOf(partition),
                 WasCleanlyClosed = _wasCleanlyClosed,
+                MarkIdBase = ReserveMarkIds(),
                 IsOnlyCopy = isOnlyCopy,
                 WallClockMs = wallClockMs,
             }
@@ -114,6 +124,32 @@ internal sealed class DirectoryLogs
             Disk.DeleteDirectory(PathOf(name));
             throw;
         }
+    }
+
+    /// <summary>Durably renames the directory of a cleanly closed log, and opens the log there.</summary>
+    public PartitionLog Reopen(PartitionLog closed, string directory, long wallClockMs)
+    {
+        Disk.Rename(closed.Directory, directory);
+        Disk.FlushDirectory(Path);
+        var log = PartitionLog.Open(
+            Disk,
+            directory,
+            closed.Partition,
+            closed.Config,
+            new LogOpenOptions
+            {
+                LogStartOffset = closed.LogStartOffset,
+                HasLogStartOffset = true,
+                MayBeTiered = closed.View.HasRemotePart,
+                RecoveryPoint = closed.RecoveryPoint,
+                MarkIdBase = ReserveMarkIds(),
+                WasCleanlyClosed = true,
+                WallClockMs = wallClockMs,
+            }
+        );
+        log.TopicId = closed.TopicId;
+        log.Truncation.CheckpointStale = Checkpoints.Write;
+        return log;
     }
 
     /// <summary>A directory that has appeared since the start must neither become the new log, nor be deleted with it.</summary>

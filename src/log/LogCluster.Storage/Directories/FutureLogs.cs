@@ -100,27 +100,7 @@ public sealed class FutureLogs
         _logs.Futures.Remove(partition, out var future);
         // A checkpoint that is being written may have the offsets of the future log, which do not change any more.
         _logs.Checkpoints.OnLogRemoved();
-        var directory = _logs.PathOf(partition.ToString());
-        _logs.Disk.Rename(future!.Directory, directory);
-        _logs.Disk.FlushDirectory(_logs.Path);
-        var log = PartitionLog.Open(
-            _logs.Disk,
-            directory,
-            partition,
-            future.Config,
-            new LogOpenOptions
-            {
-                LogStartOffset = future.LogStartOffset,
-                HasLogStartOffset = true,
-                MayBeTiered = future.View.HasRemotePart,
-                RecoveryPoint = future.RecoveryPoint,
-                WasCleanlyClosed = true,
-                WallClockMs = wallClockMs,
-            }
-        );
-        log.TopicId = future.TopicId;
-        log.Truncation.CheckpointStale = _logs.Checkpoints.Write;
-        return log;
+        return _logs.Reopen(future!, _logs.PathOf(partition.ToString()), wallClockMs);
     }
 
     private void Discard(FormerFiles former, TopicPartition partition, long delayMs)

@@ -44,6 +44,7 @@ public sealed class LogDirectory : IDisposable
         var journalBytesMax = Math.Min(options.JournalBytesMax, disk.GetTotalBytes(path) / 8);
         Journal = new LogJournal(_disk, path, journalBytesMax, options.Random.Next(1, int.MaxValue), _disk.Fail);
         Futures = new FutureLogs(_logs, Journal);
+        Replacements = new ReplacementLogs(_logs, Futures);
         _recovery = new DirectoryRecovery(_logs, Journal, options, observer);
     }
 
@@ -108,6 +109,8 @@ public sealed class LogDirectory : IDisposable
     public JournalReport JournalReport => _recovery.JournalReport;
 
     public FutureLogs Futures { get; }
+
+    public ReplacementLogs Replacements { get; }
 
     /// <summary>The high watermarks that were last written before this start.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks => _logs.Checkpoints.HighWatermarks;

@@ -96,6 +96,7 @@ public sealed class LogMove
     private void Align(long wallClockMs)
     {
         _future.Config = Log.Config with { DeletesByRetention = false, FlushMessages = long.MaxValue, FlushesInGroups = false };
+        _future.Marks.CopyFrom(Log.Marks);
         var startOffset = Log.LogStartOffset;
         if (Log.View.HasRemotePart && (startOffset < _future.LogStartOffset || _future.LogEndOffset < Log.LocalStartOffset))
             StartBehindRemotePart(wallClockMs);

@@ -1,3 +1,4 @@
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Producers;
 using LogCluster.Storage.Segments;
 
@@ -106,7 +107,27 @@ internal sealed class LocalLog
     {
         Invariant.Check(Sync.IsHeldByCurrentThread);
         HasChanged = true;
-        _view = new LogView(segments, logStartOffset, logEndOffset, FirstUnstableOffset, lastAppendOffset, lastAppendPosition);
+        _view = new LogView(segments, logStartOffset, logEndOffset, FirstUnstableOffset, lastAppendOffset, lastAppendPosition)
+        {
+            Mark = _view.Mark,
+        };
+    }
+
+    /// <summary>Publishes a mark, atomically with the compacted segments that it describes.</summary>
+    public void SetMark(CompactionMark mark, LogSegment[]? segments = null)
+    {
+        HasChanged |= segments is not null;
+        _view = new LogView(
+            segments ?? _view.Segments,
+            _view.LogStartOffset,
+            _view.LogEndOffset,
+            FirstUnstableOffset,
+            _view.LastAppendOffset,
+            _view.LastAppendPosition
+        )
+        {
+            Mark = mark,
+        };
     }
 
     public void PublishWith(long logStartOffset, LogSegment[]? segments = null) =>

@@ -1,3 +1,4 @@
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -49,6 +50,15 @@ public sealed class LogView
 
     /// <summary>The first offset that read_committed may not pass (KIP-98).</summary>
     public long LastStableOffset(long highWatermark) => Math.Min(highWatermark, Math.Max(FirstUnstableOffset, LogStartOffset));
+
+    /// <summary>Identifies the tombstones and markers that these segments lack.</summary>
+    public CompactionMark Mark { get; internal init; } = CompactionMark.None;
+
+    /// <summary>Whether the log contains no batch and no open transaction, not even below its log start offset.</summary>
+    public bool IsEmpty => BaseOffset == LogEndOffset && FirstUnstableOffset == NoOffset;
+
+    /// <summary>Estimates when the leader appended the last batch, in milliseconds since 1970. The estimate may be too early.</summary>
+    public long LastWrittenMs => WrittenMsOf(Math.Max(0, IndexOf(LogEndOffset - 1)));
 
     /// <summary>The base offset of the active segment.</summary>
     public long ActiveBaseOffset => Segments[^1].BaseOffset;

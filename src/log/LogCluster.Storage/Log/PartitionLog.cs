@@ -22,14 +22,14 @@ public sealed class PartitionLog : IDisposable
     private readonly LocalLog _local;
     private readonly Action<CompletedTransaction, long> _addAborted;
 
-    private PartitionLog(LocalLog local, LogRecoveryReport report)
+    private PartitionLog(LocalLog local, CompactionMarks marks, LogRecoveryReport report)
     {
-        (_local, RecoveryReport) = (local, report);
+        (_local, Marks, RecoveryReport) = (local, marks, report);
         Journal = new JournalLink(this, local);
         Flusher = new LogFlusher(local, Journal);
         Truncation = new LogTruncation(local, Journal);
         Retention = new LogRetention(local);
-        Swaps = new SegmentSwaps(local);
+        Swaps = new SegmentSwaps(local, marks);
         Tier = new LogTier(this, local);
         _addAborted = (transaction, lastStableOffset) =>
         {
@@ -47,7 +47,7 @@ public sealed class PartitionLog : IDisposable
         // Recovery may have truncated compacted records. Those that come into their place are not compacted.
         var compactedOffset = options.CompactedOffset is { } offset ? Math.Min(offset, loaded.LogEndOffset) : (long?)null;
         var local = new LocalLog(disk, directory, partition, config, loaded) { CompactedOffset = compactedOffset };
-        return new PartitionLog(local, loaded.Report);
+        return new PartitionLog(local, new CompactionMarks(local, loaded.HasCompactionMark, options.MarkIdBase), loaded.Report);
     }
 
     public JournalLink Journal { get; }
@@ -55,6 +55,8 @@ public sealed class PartitionLog : IDisposable
     public LogRetention Retention { get; }
 
     public LogTier Tier { get; }
+
+    public CompactionMarks Marks { get; }
 
     internal LogFlusher Flusher { get; }
 
@@ -255,6 +257,7 @@ public sealed class PartitionLog : IDisposable
         {
             _local.CheckUsable();
             LeaderEpochs.AssignAtEnd(epoch, _local.View.LogEndOffset);
+            Marks.OnElected();
         }
     }
 
@@ -344,6 +347,9 @@ public sealed class PartitionLog : IDisposable
         lock (_local.Sync)
             Gapless.Adopt(from, to);
     }
+
+    /// <summary>Makes the next compaction read the keys of the whole log.</summary>
+    internal void ClearCompactedOffset() => _local.CompactedOffset = null;
 
     /// <summary>Removes producers that were idle for producer.id.expiration.ms; returns how many.</summary>
     public int RemoveExpiredProducers(long wallClockMs)

@@ -6,7 +6,7 @@ namespace LogCluster.Storage;
 /// Puts segments that compaction or repair wrote into the place of old ones. They were written without the lock, so it checks that the log
 /// has not changed there meanwhile. Thread-safe.
 /// </summary>
-internal sealed class SegmentSwaps(LocalLog log)
+internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
 {
     private volatile bool _isMoving;
 
@@ -62,7 +62,14 @@ internal sealed class SegmentSwaps(LocalLog log)
     /// truncations of these segments matter.
     /// </param>
     /// <param name="isByKey">False for a compaction that does not depend on <c>cleanup.policy</c>.</param>
-    public bool TryReplace(IReadOnlyList<LogSegment> old, LogSegment merged, int? truncations = null, bool isByKey = true)
+    /// <param name="removedEndOffset">The offset after the last tombstone or marker that the compaction removed; 0 for none.</param>
+    public bool TryReplace(
+        IReadOnlyList<LogSegment> old,
+        LogSegment merged,
+        int? truncations = null,
+        bool isByKey = true,
+        long removedEndOffset = 0
+    )
     {
         lock (log.Sync)
         {
@@ -76,11 +83,12 @@ internal sealed class SegmentSwaps(LocalLog log)
             if (!log.IsUsable || at < 0 || at + old.Count >= segments.Length || !segments.Skip(at).Take(old.Count).SequenceEqual(old))
                 return false;
             Invariant.Check(merged.BaseOffset == old[0].BaseOffset);
+            var mark = removedEndOffset > 0 ? marks.PrepareRemoval(removedEndOffset) : marks.Current;
             log.Files.Segments.PrepareReplacement(merged);
             log.ChangeOrFail(() =>
             {
                 var replacement = log.Files.Segments.Replace(old, merged, log.Config);
-                log.PublishWith(log.View.LogStartOffset, [.. segments[..at], replacement, .. segments[(at + old.Count)..]]);
+                log.SetMark(mark, [.. segments[..at], replacement, .. segments[(at + old.Count)..]]);
             });
             return true;
         }

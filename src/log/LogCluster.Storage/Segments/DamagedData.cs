@@ -7,7 +7,7 @@ namespace LogCluster.Storage.Segments;
 /// </summary>
 internal sealed class DamagedData(IDisk disk, string directory)
 {
-    private const string Suffix = ".damaged";
+    internal const string Suffix = ".damaged";
 
     /// <summary>
     /// Copies the file from <paramref name="position"/> on if a sound batch follows; returns the name of the copy, or null for a torn end.

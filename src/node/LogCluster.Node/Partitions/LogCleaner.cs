@@ -205,6 +205,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.WallClockMs)
         {
             Damaged = partition.Faults.ReportDamage,
+            RetainedFromOffset = partition.FindRetainedFromOffset,
         };
         var (bytes, stepStartedAt) = (0, startedAt);
         foreach (var step in compaction.Run())

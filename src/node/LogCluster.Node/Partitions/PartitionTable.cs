@@ -147,6 +147,29 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         }
     }
 
+    /// <summary>
+    /// Replaces a follower's log with that of its complete replacement, and creates a new partition for it. Returns false if the leader
+    /// epoch has ended, or if a failure was reported.
+    /// </summary>
+    public bool TryInstall(Partition partition, Partition replacement, LogDirectory directory)
+    {
+        Invariant.Check(replacement.Following.IsCompleteReplacement);
+        var name = partition.TopicPartition;
+        lock (_changes)
+        {
+            if (partition.Following.Replacement != replacement || _image.FindTopic(partition.TopicId) is not { } topic)
+                return false;
+            Detach(partition);
+            var isInstalled = TryChange(name, () =>
+            {
+                directory.Replacements.Install(replacement.Log, WallClockMs);
+                Add(name, topic.Id, partition.Settings, topic.Partitions[name.Partition], replacement.HighWatermark.Current);
+            });
+            ApplyTopic(topic);
+            return isInstalled;
+        }
+    }
+
     /// <summary>Has the replica fetch again after its log was repaired, or no more before that.</summary>
     public void RefreshRole(Partition partition)
     {
@@ -264,7 +287,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         };
 
     /// <summary>Opens or creates the replica of a partition. Null when its log may be in a directory that is offline.</summary>
-    private Partition? Add(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed)
+    /// <param name="highWatermark">Null for the value in the checkpoint.</param>
+    private Partition? Add(TopicPartition name, Uuid topicId, PartitionSettings settings, PartitionImage placed, long? highWatermark = null)
     {
         if (directories.SetDuplicatesAside(name, topicId, placed.DirectoryOf(context.Self)))
             SetAside?.Invoke(name);
@@ -321,7 +345,14 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         );
         _unavailable.TryRemove((topicId, name.Partition), out _);
         log.Config = settings.Log;
-        var partition = new Partition(topicId, log, settings, LeadershipOf(placed), context, directories.HighWatermarkOf(log));
+        var partition = new Partition(
+            topicId,
+            log,
+            settings,
+            LeadershipOf(placed),
+            context,
+            highWatermark ?? directories.HighWatermarkOf(log)
+        );
         if (directories.Of(log).IsOffline)
             partition.TakeOffline();
         // The log may need maintenance already: retention, or the removal of idle producers.

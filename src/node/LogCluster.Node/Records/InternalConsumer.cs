@@ -4,6 +4,7 @@ using LogCluster.Node.Partitions;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Replication.InSync;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Node.Records;
 
@@ -103,7 +104,10 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
                 partition.Log.LogStartOffset,
                 bytes,
                 read.AbortedTransactions?.Select(one => (one.ProducerId, one.FirstOffset))
-            );
+            )
+            {
+                Mark = read.Mark,
+            };
         }
 
         async Task<FetchedBatches> AskAsync(NodeId leader)
@@ -111,6 +115,7 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
             var request = new FetchRequest
             {
                 IsolationLevel = 1,
+                WantsMarks = true,
                 MaxBytes = bytesMax,
                 Topics =
                 [
@@ -137,6 +142,9 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
                     answer.Records.IsNull ? [] : answer.Records.Memory.ToArray(),
                     answer.AbortedTransactions?.Select(one => (one.ProducerId, one.FirstOffset))
                 )
+                {
+                    Mark = CompactionMark.FromWire(answer.MarkEndOffset, answer.MarkId),
+                }
                 : new(response.Body.ErrorCode);
         }
     }
@@ -152,4 +160,7 @@ public sealed record FetchedBatches(
 {
     /// <summary>The log was truncated, and has other records from here on than the reader has seen. There are no bytes then.</summary>
     public OffsetAndEpoch? Diverging { get; init; }
+
+    /// <inheritdoc cref="PartitionRead.Mark"/>
+    public CompactionMark? Mark { get; init; }
 }

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Controllers;
 using LogCluster.Records;
+using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Node.Records;
 
@@ -10,7 +11,7 @@ namespace LogCluster.Node.Records;
 /// run in one refresh at a time. A refresh has three steps:
 /// <list type="number">
 /// <item>It gets the high watermark from the leader. A local leader that may have been deposed does not count.</item>
-/// <item>It fetches and applies batches up to that offset. After a truncation or a new topic id, it starts from the beginning.</item>
+/// <item>It fetches and applies batches up to that offset. It starts over after a truncation, a missed tombstone or a new topic id.</item>
 /// <item>It publishes the state. A partial state is never published, so a damaged batch fails the refresh.</item>
 /// </list>
 /// </summary>
@@ -24,6 +25,7 @@ public abstract class MaterializedView<TState>(TopicPartition source, InternalCo
     // Guarded by the turn.
     private (Uuid Topic, long NextOffset, LeaderEpoch Epoch) _position;
     private long _caughtUpMs;
+    private CompactionMark? _mark;
     private bool _isCurrent;
 
     public TopicPartition Source => source;
@@ -34,7 +36,9 @@ public abstract class MaterializedView<TState>(TopicPartition source, InternalCo
     /// <summary>The id of the topic; null while it is missing or must not be read.</summary>
     protected abstract Uuid? TopicId { get; }
 
-    /// <summary>How long the topic retains tombstones, in milliseconds. A view that may have missed one is rebuilt.</summary>
+    /// <summary>
+    /// How long the topic retains tombstones, in milliseconds. An older view is rebuilt, because not every leader reports compaction marks.
+    /// </summary>
     protected virtual long TombstoneRetentionMs => long.MaxValue;
 
     protected long MonotonicMs => time.MonotonicMs();
@@ -84,7 +88,7 @@ public abstract class MaterializedView<TState>(TopicPartition source, InternalCo
             await Task.Yield();
             var before = _position.NextOffset;
             var fetched = await consumer.FetchAsync(source, topicId, before, _position.Epoch, FetchBytes);
-            if (fetched.Diverging is not null)
+            if (fetched.Diverging is not null || (_position.Epoch != LeaderEpoch.None && fetched.Mark?.Invalidates(before, _mark) == true))
                 Reset(topicId);
             else if (fetched.Error == ErrorCode.OffsetOutOfRange && fetched.LogStartOffset > before)
                 _position.NextOffset = fetched.LogStartOffset;
@@ -107,6 +111,7 @@ public abstract class MaterializedView<TState>(TopicPartition source, InternalCo
 
     private void ApplyBatches(FetchedBatches fetched)
     {
+        _mark = fetched.Mark;
         var aborted = new AbortedBatches(fetched.Aborted);
         foreach (var batch in new RecordBatchEnumerator(fetched.Bytes))
         {

@@ -19,6 +19,9 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
     /// <summary>The offset of the last fetch, answered or not.</summary>
     public long FetchOffset { get; set; } = -1;
 
+    /// <summary>When <see cref="FetchOffset"/> was set, on the wall clock.</summary>
+    public long RequestedAtMs { get; set; }
+
     /// <summary>True if the replica had every committed record after the last response.</summary>
     public bool IsCaughtUp { get; set; }
 

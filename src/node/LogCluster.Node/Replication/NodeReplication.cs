@@ -57,6 +57,7 @@ public sealed class NodeReplication : IDisposable
             self,
             _assignments,
             new DamageRepair(self, _brokers, fetching, runtime.ToBrokers, _time),
+            new ReplicaRefetches(self, _time, _logger),
             runtime.Failures,
             _time,
             _logger
@@ -83,6 +84,7 @@ public sealed class NodeReplication : IDisposable
             Changed = changed,
             Proposed = partition => _changes?.Submit(partition),
             ReplicaFailed = _recovery.ReportFailure,
+            RefetchChanged = _recovery.OnRefetchChanged,
         };
 
     public ReplicationQuotas Quotas { get; }
@@ -139,6 +141,8 @@ public sealed class NodeReplication : IDisposable
     public void OnRoleChanged(Partition partition)
     {
         _fetchers.OnRoleChanged(partition);
+        if (partition.Log.Marks.RequiresRefetch)
+            _recovery.OnRefetchChanged(partition);
         lock (_lock)
         {
             _leadsOthers |= partition.LeadsOthers;

@@ -5,6 +5,7 @@ using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Replication.InSync;
+using LogCluster.Storage.Checkpoints;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Replication;
@@ -151,7 +152,7 @@ internal sealed partial class ReplicaFetcher(
                 && position.Epoch == followed.Epoch
             )
             {
-                followed.FetchOffset = position.Offset;
+                (followed.FetchOffset, followed.RequestedAtMs) = (position.Offset, time.WallClockMs());
                 var wanted = source.Describe(key.Partition, position);
                 if (followed.Partition.Faults.LacksSpace)
                 {
@@ -350,6 +351,10 @@ internal sealed partial class ReplicaFetcher(
         var outcome = followed.Partition.Following.ApplyFetchResponse(
             followed.Epoch,
             new FetchedPartition(followed.FetchOffset, answer.Records.Memory, answer.HighWatermark, answer.LogStartOffset, diverging)
+            {
+                Mark = CompactionMark.FromWire(answer.MarkEndOffset, answer.MarkId),
+                RequestedAtMs = followed.RequestedAtMs,
+            }
         );
         if (outcome.Error == ErrorCode.None && IsThrottled(followed.Partition))
             quota.Record(answer.Records.Length);

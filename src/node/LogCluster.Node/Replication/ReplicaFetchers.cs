@@ -42,13 +42,14 @@ internal sealed class ReplicaFetchers(
         }
     }
 
-    /// <summary>Assigns the partition to the fetcher of its current leader, if it has one.</summary>
+    /// <summary>Assigns the partition, or its replacement during a refetch, to the fetcher of its current leader, if it has one.</summary>
     public void OnRoleChanged(Partition partition)
     {
         lock (_lock)
         {
             if (_isStopped)
                 return;
+            partition = partition.Following.Replacement ?? partition;
             var position = partition.Following.Position;
             if (_assigned.TryGetValue(partition.TopicPartition, out var known))
             {

@@ -19,6 +19,7 @@ internal sealed partial class ReplicaRecovery(
     NodeId self,
     DirectoryAssignments assignments,
     DamageRepair repair,
+    ReplicaRefetches refetches,
     NodeFailures failures,
     TimeProvider time,
     ILogger logger
@@ -67,6 +68,13 @@ internal sealed partial class ReplicaRecovery(
             _wakes.Set();
     }
 
+    /// <summary>Schedules the next step of a partition's refetch. May be called from any thread.</summary>
+    public void OnRefetchChanged(Partition partition)
+    {
+        refetches.Add(partition);
+        _wakes.Set();
+    }
+
     private void ReportDamage(Partition partition, Exception reason)
     {
         failures.Count(FailureDomain.Partition, partition.TopicPartition.ToString(), reason);
@@ -104,7 +112,7 @@ internal sealed partial class ReplicaRecovery(
 
     /// <summary>
     /// Repairs damaged replicas, one after the other, until <see cref="Stop"/>. Runs beside <see cref="RunAsync"/>, because a repair may
-    /// wait long for a leader, and other replicas must give up their places meanwhile.
+    /// wait long for a leader, and other replicas must give up their places meanwhile. This loop also drives refetches.
     /// </summary>
     public async Task RepairAsync(PartitionTable partitions)
     {
@@ -113,6 +121,7 @@ internal sealed partial class ReplicaRecovery(
         while (!_wakes.IsClosed)
         {
             var wakes = _wakes.Version;
+            refetches.Advance(partitions);
             var failed = Failed();
             if (failed.Count == 0)
                 pauses.Clear();
@@ -129,6 +138,8 @@ internal sealed partial class ReplicaRecovery(
 
             await _wakes.WaitAsync(wakes, CheckInterval);
         }
+
+        refetches.DiscardAll(partitions);
     }
 
     public void Stop()

@@ -31,6 +31,7 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
             ReplicaState = new() { ReplicaId = self.Value, ReplicaEpoch = brokers.OwnEpoch },
             MaxWaitMs = session.IsStarting ? 0 : (int)settings.WaitMax.TotalMilliseconds,
             MinBytes = settings.MinBytes,
+            WantsMarks = true,
             MaxBytes = settings.ResponseBytesMax,
         };
         session.Write(request);

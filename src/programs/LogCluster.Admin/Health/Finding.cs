@@ -104,6 +104,8 @@ public abstract record Finding
 
     public sealed record LogsTruncated(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
 
+    public sealed record ReplicasRefetching(NodeId Broker, IReadOnlyList<TopicPartition> Partitions) : Finding;
+
     public sealed record NoBackup : Finding;
 
     /// <param name="Seconds">Null until a point has all topics.</param>

@@ -141,6 +141,8 @@ public static class NodeChecks
                 problems.Add(new Finding.DiskFull(directory));
             if (directory.Logs.Where(log => log.WasTruncated).Select(log => log.Partition).ToList() is [_, ..] truncated)
                 problems.Add(new Finding.LogsTruncated(directory.Broker, truncated));
+            if (directory.Logs.Where(log => log.IsRefetching).Select(log => log.Partition).ToList() is [_, ..] refetching)
+                problems.Add(new Finding.ReplicasRefetching(directory.Broker, refetching));
             problems.AddRange(
                 directory
                     .Logs.Where(log => log.Damage is not null)

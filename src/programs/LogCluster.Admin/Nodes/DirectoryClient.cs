@@ -62,6 +62,7 @@ public sealed class DirectoryClient(Cluster cluster)
                     {
                         Damage = partition.DamagedOffset < 0 ? null : (partition.DamagedOffset, partition.DamagedFile),
                         IsFuture = partition.IsFutureKey,
+                        IsRefetching = partition.IsRefetching,
                         WasTruncated = partition.WasTruncated,
                         Tier = TierOf(partition),
                     })
@@ -124,6 +125,9 @@ public readonly record struct LogSize(TopicPartition Partition, long Bytes)
 
     /// <summary>The last start of a node of LogCluster has truncated it at a damaged batch.</summary>
     public bool WasTruncated { get; init; }
+
+    /// <summary>The replica may have missed a tombstone or a transaction marker, and fetches its log again.</summary>
+    public bool IsRefetching { get; init; }
 
     /// <summary>Null unless the log is tiered, on a node of LogCluster.</summary>
     public TierSize? Tier { get; init; }

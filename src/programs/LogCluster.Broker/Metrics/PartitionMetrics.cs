@@ -48,6 +48,12 @@ internal sealed class PartitionMetrics
             "Partitions that recovery truncated at a damaged batch during the last start. "
                 + "The records behind it are in files named *.damaged, and in other replicas if there are any."
         );
+        meter.CreateObservableGauge(
+            "logcluster.partitions.refetching",
+            () => _snapshot.Refetching,
+            null,
+            "Replicas that fetch their compacted log again, because they may have missed a tombstone or a transaction marker."
+        );
         meter.CreateObservableGauge<long>(
             "logcluster.log.damaged.offset",
             () => _snapshot.DamagedOffsets,
@@ -86,6 +92,8 @@ internal sealed class PartitionMetrics
 
         public long Failed { get; private set; }
 
+        public long Refetching { get; private set; }
+
         public long Truncated { get; private set; }
 
         public List<Measurement<long>> DamagedOffsets { get; } = [];
@@ -98,6 +106,8 @@ internal sealed class PartitionMetrics
                 AddLeader(partition);
             if (partition.Log.IsFailed)
                 Failed++;
+            if (partition.Log.Marks.RequiresRefetch)
+                Refetching++;
             if (partition.Log.RecoveryReport.DamagedFiles.Count > 0)
                 Truncated++;
             if (partition.Faults.Damage is { } damage && DamagedOffsets.Count < DamagedLogsMax)

@@ -41,6 +41,7 @@ internal static class Remedies
             Finding.BucketFailing f => Broker(f.Broker),
             Finding.StoreFailing f => Broker(f.Broker),
             Finding.DiskAwaitsBucket f => Broker(f.Disk.Broker),
+            Finding.ReplicasRefetching f => Broker(f.Broker),
             Finding.LogsTruncated f => Broker(f.Broker),
             Finding.RightLost => [new(RemedyKind.Grant)],
             Finding.MessagesWait f => [.. ForWait(f.Work, f.Reason), Show(f.Work)],

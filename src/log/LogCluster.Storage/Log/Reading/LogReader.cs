@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using LogCluster.Core.Waiting;
+using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
@@ -108,7 +109,7 @@ internal static class LogReader
                 PrefetchAfter(view, index, range);
                 var slice = new LogSlice(segment, range.Position, range.Length);
                 leased = false;
-                return new ReadResult(ErrorCode.None, slice, range.NextOffset, aborted);
+                return new ReadResult(ErrorCode.None, slice, range.NextOffset, aborted) { Mark = view.Mark };
             }
             finally
             {
@@ -292,6 +293,9 @@ public readonly record struct ReadResult(
 )
 {
     public int LengthBytes => Slice?.Length ?? 0;
+
+    /// <summary>The log's mark at the time of the read; null without a slice from the disk.</summary>
+    public CompactionMark? Mark { get; internal init; }
 
     /// <summary>The offset is below the local start offset, so the result says nothing about the disk.</summary>
     public bool IsRemote { get; internal init; }

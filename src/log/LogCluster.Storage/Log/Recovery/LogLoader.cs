@@ -92,6 +92,7 @@ internal sealed class LogLoader
             _snapshots,
             _transactionIndexChecksums,
             _gapless,
+            _files.HasCompactionMark,
             _epochs,
             _report
         );
@@ -465,6 +466,9 @@ public readonly record struct LogOpenOptions
     /// </summary>
     public long? CompactedOffset { get; init; }
 
+    /// <summary>The ids of new compaction marks count up from here. They must be unique among all replicas and restarts.</summary>
+    public long MarkIdBase { get; init; }
+
     /// <summary>Whether the last process closed the log, so that it needs no recovery.</summary>
     public bool WasCleanlyClosed { get; init; }
 
@@ -518,6 +522,7 @@ internal sealed record LoadedLog(
     ProducerSnapshotFiles Snapshots,
     TransactionIndexChecksums Checksums,
     GaplessRange Gapless,
+    bool HasCompactionMark,
     LeaderEpochHistory Epochs,
     LogRecoveryReport Report
 );

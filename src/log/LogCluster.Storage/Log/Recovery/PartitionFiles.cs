@@ -8,6 +8,7 @@ internal sealed class PartitionFiles
 {
     private static readonly string[] NamesWithoutOffset =
     [
+        CompactionMarkFile.FileName,
         GaplessRange.FileName,
         LeaderEpochCheckpoint.FileName,
         PartitionMetadata.FileName,
@@ -31,6 +32,8 @@ internal sealed class PartitionFiles
     public bool HasIndexes(long baseOffset) => Has(baseOffset, SegmentFile.OffsetIndex) && Has(baseOffset, SegmentFile.TimeIndex);
 
     public bool HasTransactionIndex(long baseOffset) => Has(baseOffset, SegmentFile.TransactionIndex);
+
+    public bool HasCompactionMark => _names.Contains(CompactionMarkFile.FileName);
 
     public bool HasGaplessRange => _names.Contains(GaplessRange.FileName);
 
