@@ -8,6 +8,7 @@ using LogCluster.Simulation.Durability;
 using LogCluster.Simulation.Exchanges;
 using LogCluster.Simulation.Groups;
 using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.Outages;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Quorum;
 using LogCluster.Simulation.Registrations;
@@ -42,6 +43,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
         new("power", PowerFailureScenario.Run, [.. PowerFailureScenario.Bugs]),
         new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
+        new("outages", OutageScenario.Run, [.. OutageScenario.Bugs]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
         new("schemas", SchemaScenario.Run, [.. SchemaScenario.Bugs]),
