@@ -142,4 +142,32 @@ public sealed class TransactionFailOverTests
         VersionPrefix.Write(writer, message, version);
         return writer.WrittenSpan.ToArray();
     }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(2)]
+    public void The_next_coordinator_accepts_a_retried_epoch_bump_until_another_producer_takes_over(short version)
+    {
+        _transactions.Version = version;
+        var producer = _transactions.Init();
+        var bumped = _transactions.Init(producer);
+        _transactions.FailOver();
+        Assert.Equal(bumped, _transactions.Init(producer));
+
+        _transactions.Init();
+        _transactions.FailOver();
+        Assert.Equal(ErrorCode.ProducerFenced, _transactions.InitError(producer));
+        Assert.Equal(ErrorCode.ProducerFenced, _transactions.InitError(bumped));
+    }
+
+    [Fact]
+    public void A_producer_recovers_from_a_transaction_timeout_at_the_next_coordinator()
+    {
+        _transactions.MarksAtOnce = true;
+        var producer = _transactions.Init();
+        _transactions.Add(producer, 0);
+        _transactions.Pass(2 * TimeoutMs);
+        _transactions.FailOver();
+        Assert.Equal(producer.ProducerEpoch + 1, _transactions.Init(producer).ProducerEpoch);
+    }
 }

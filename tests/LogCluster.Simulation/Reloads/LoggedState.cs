@@ -55,7 +55,7 @@ internal static class LoggedState
 
     public static StateFields OfTransactions(TransactionTable table)
     {
-        var fields = new StateFields("Waiting", "SeenOpenAtMs", nameof(TransactionEntry.Unmarked), nameof(TransactionEntry.ReplacedEpoch));
+        var fields = new StateFields("Waiting", "SeenOpenAtMs", nameof(TransactionEntry.Unmarked));
         foreach (var entry in table.All)
             fields.Add($"transactional id {entry.Transaction.Id}", entry);
         return fields;

@@ -8,18 +8,17 @@ namespace LogCluster.Coordinators.Transactions;
 internal static class ProducerInits
 {
     /// <summary>Checks the id and the epoch that a producer names: only the newest producer may continue.</summary>
-    public static ErrorCode Check(TransactionEntry entry, ProducerInit init) =>
-        init.Known is not { } known || Names(entry.Transaction, known) || IsRetry(entry, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
+    public static ErrorCode Check(Transaction current, ProducerInit init) =>
+        init.Known is not { } known || Names(current, known) || IsRetry(current, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
 
     /// <summary>
     /// The producer asked with this epoch before, and did not get the response. Another producer would have erased that epoch.
     /// </summary>
-    public static bool IsRetry(TransactionEntry entry, ProducerInit init)
+    public static bool IsRetry(Transaction current, ProducerInit init)
     {
-        var current = entry.Transaction;
         if (
             init.Known is not { } known
-            || known.ProducerEpoch != entry.ReplacedEpoch
+            || known.ProducerEpoch != current.ReplacedEpoch
             || Names(current, known)
             || current.State == TransactionState.Ongoing
         )
@@ -32,9 +31,10 @@ internal static class ProducerInits
         known == (current.ProducerId, current.ProducerEpoch);
 
     /// <summary>The next epoch, or epoch 0 of a fresh id.</summary>
-    public static Transaction Next(Transaction current, long? freshProducerId, int timeoutMs, long wallClockMs) =>
-        Same(current, timeoutMs, wallClockMs) with
+    public static Transaction Next(Transaction current, ProducerInit init, long? freshProducerId, long wallClockMs) =>
+        Same(current, init.TimeoutMs, wallClockMs) with
         {
+            ReplacedEpoch = init.Known?.ProducerEpoch ?? Transaction.NoEpoch,
             ProducerId = freshProducerId ?? current.ProducerId,
             PreviousProducerId = current.ProducerId,
             ProducerEpoch = freshProducerId is null ? (short)(current.ProducerEpoch + 1) : (short)0,

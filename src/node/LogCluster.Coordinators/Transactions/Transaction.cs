@@ -26,6 +26,12 @@ internal sealed record Transaction(string Id)
     public short ProducerEpoch { get; init; } = NoEpoch;
 
     /// <summary>
+    /// The producer's epoch before the last bump; -1 once it has used the new epoch, or another producer has taken over. A producer with
+    /// this epoch has missed a response or exceeded its transaction timeout, and may request the new epoch (KIP-360).
+    /// </summary>
+    public short ReplacedEpoch { get; init; } = NoEpoch;
+
+    /// <summary>
     /// The producer id before the last change. It differs from <see cref="ProducerId"/> after the epochs of that id were used up.
     /// </summary>
     public long PreviousProducerId { get; init; } = NoProducerId;
@@ -108,6 +114,7 @@ internal static class TransactionRecords
         {
             ProducerId = transaction.ProducerId,
             ProducerEpoch = transaction.ProducerEpoch,
+            ReplacedEpoch = transaction.ReplacedEpoch,
             TransactionTimeoutMs = transaction.TimeoutMs,
             TransactionStatus = (sbyte)transaction.State,
             TransactionPartitions =
@@ -125,7 +132,9 @@ internal static class TransactionRecords
             value.ClientTransactionVersion = transaction.ClientVersion;
         }
 
-        return new StateRecord(Key(transaction.Id), VersionPrefix.Encode(value, hasTags ? TaggedVersion : (short)0));
+        // Kafka reads the tagged version at any feature level (KIP-915).
+        var version = hasTags || transaction.ReplacedEpoch != Transaction.NoEpoch ? TaggedVersion : (short)0;
+        return new StateRecord(Key(transaction.Id), VersionPrefix.Encode(value, version));
     }
 
     public static StateRecord Tombstone(string id) => new(Key(id), null);
@@ -151,6 +160,7 @@ internal static class TransactionRecords
             {
                 ProducerId = value.ProducerId,
                 ProducerEpoch = value.ProducerEpoch,
+                ReplacedEpoch = value.ReplacedEpoch,
                 PreviousProducerId = value.PreviousProducerId,
                 NextProducerId = value.NextProducerId,
                 TimeoutMs = value.TransactionTimeoutMs,

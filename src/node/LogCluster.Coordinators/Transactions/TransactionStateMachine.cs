@@ -94,7 +94,7 @@ internal sealed class TransactionStateMachine(
         }
 
         var current = entry.Transaction;
-        if (ProducerInits.Check(entry, init) is var error and not ErrorCode.None)
+        if (ProducerInits.Check(current, init) is var error and not ErrorCode.None)
             return Reply(entry, ProducerGrant.Rejected(error));
         if (!Failpoints.MayBegin(current))
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
@@ -102,15 +102,11 @@ internal sealed class TransactionStateMachine(
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
         var isExhausted = Failpoints.IsExhausted(current.ProducerEpoch);
-        if (ProducerInits.IsRetry(entry, init) && current.ProducerEpoch <= Transaction.EpochMax)
+        if (ProducerInits.IsRetry(current, init) && current.ProducerEpoch <= Transaction.EpochMax)
             return Write(ProducerInits.Same(current, init.TimeoutMs, WallClockMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        entry.ReplacedEpoch = init.Known?.ProducerEpoch ?? Transaction.NoEpoch;
-        return Write(
-            ProducerInits.Next(current, isExhausted ? init.FreshProducerId : null, init.TimeoutMs, WallClockMs),
-            ProducerGrant.OfNext
-        );
+        return Write(ProducerInits.Next(current, init, isExhausted ? init.FreshProducerId : null, WallClockMs), ProducerGrant.OfNext);
     }
 
     /// <summary>Starts a new id in place of the longest idle one with this prefix, which so expires early. Null if none is idle.</summary>
@@ -155,6 +151,7 @@ internal sealed class TransactionStateMachine(
                 Partitions = current.Partitions.Union(partitions),
                 StartedMs = isOngoing ? current.StartedMs : WallClockMs,
                 ClientVersion = clientVersion,
+                ReplacedEpoch = Transaction.NoEpoch,
             },
             _ => ErrorCode.None
         );
@@ -197,9 +194,8 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ProducerGrant.OfNext(current));
         if (end.HasOwnEpoch && Failpoints.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        if (end.HasOwnEpoch)
-            entry.ReplacedEpoch = current.ProducerEpoch;
-        return Write(end.Next(current, Failpoints, WallClockMs), ProducerGrant.OfNext);
+        var next = end.Next(current, Failpoints, WallClockMs);
+        return Write(end.HasOwnEpoch ? next with { ReplacedEpoch = current.ProducerEpoch } : next, ProducerGrant.OfNext);
     }
 
     /// <summary>
@@ -301,10 +297,10 @@ internal sealed class TransactionStateMachine(
     {
         var ongoing = entry.Transaction;
         Invariant.Check(ongoing.State == TransactionState.Ongoing);
-        entry.ReplacedEpoch = ongoing.ProducerEpoch;
         return ongoing.To(TransactionState.PrepareAbort, WallClockMs) with
         {
             ProducerEpoch = Failpoints.EpochAfter(ongoing.ProducerEpoch),
+            ReplacedEpoch = ongoing.ProducerEpoch,
             ClientVersion = context.TransactionVersion,
         };
     }

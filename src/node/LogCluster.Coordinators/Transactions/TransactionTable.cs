@@ -77,13 +77,6 @@ internal sealed class TransactionEntry(Transaction first)
     /// <summary>The partitions that still wait for the marker of the transaction that ends.</summary>
     public SortedSet<TopicPartition> Unmarked { get; private set; } = [];
 
-    /// <summary>
-    /// The epoch of the producer before its current one. If it still has that one, it did not get the response with the new epoch, or its
-    /// transaction took too long. So it may ask for the new epoch (KIP-360). The log does not have it, so a new coordinator fences such a
-    /// producer.
-    /// </summary>
-    public short ReplacedEpoch { get; set; } = Transaction.NoEpoch;
-
     public void Apply(Transaction transaction, long endOffset)
     {
         Invariant.Check(transaction.Id == Transaction.Id);
