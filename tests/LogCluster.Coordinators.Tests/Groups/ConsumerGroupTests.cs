@@ -364,4 +364,22 @@ public sealed class ConsumerGroupTests
 
         static string Pair(int first) => Encoding.UTF8.GetString(ConsumerProtocol.WriteAssignment([new("t", first), new("t", first + 1)]));
     }
+
+    [Fact]
+    public void A_heartbeat_that_is_retried_without_its_partitions_gets_the_missed_assignment()
+    {
+        var member = Join("a");
+        var known = member.Epoch;
+        for (var partitionCount = 5; partitionCount <= 8; partitionCount++)
+        {
+            _groups.Image = _groups.Image.WithTopic("t", partitionCount);
+            _groups.Pass(1_000);
+            member.Owned = [];
+            Assert.Equal(ErrorCode.None, member.Heartbeat(known, request => request.TopicPartitions = null));
+            Assert.Equal((known + 1, 5), (member.Epoch, member.Owned.Count));
+        }
+
+        Beat(1, member);
+        Assert.Equal(8, member.Owned.Count);
+    }
 }

@@ -28,7 +28,8 @@ internal static class ConsumerHeartbeats
             return Rejected(unresolvable);
         Subscribe(group, before, member, decision);
         group.Resolver.Refresh(group, member.Regex, heartbeat.MayDescribe, decision);
-        member = Reconcile(group, before, member, heartbeat.Owned, decision);
+        if (!before.IsRetriedHeartbeat(request.MemberEpoch, heartbeat.Owned))
+            member = Reconcile(group, before, member, heartbeat.Owned, decision);
 
         var response = new ConsumerGroupHeartbeatResponse
         {

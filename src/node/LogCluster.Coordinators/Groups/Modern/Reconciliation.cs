@@ -74,7 +74,8 @@ internal static class Reconciliation
             if (group.CheckIdentity(memberId, instanceId) is { } fault)
                 return fault;
             var member = group.Find(memberId)!;
-            return epoch < 0 ? null : member.CheckEpoch(epoch, reported?.All(MayOwn) == true);
+            // An omitted list is unchanged, and the member got its epoch only after it had revoked what it lost.
+            return epoch < 0 ? null : member.CheckEpoch(epoch, reported?.All(MayOwn) != false);
 
             // The member may have missed the response that promoted its standby task.
             bool MayOwn(T item) =>
@@ -135,6 +136,12 @@ internal abstract record OwningMember<T> : ModernMember
     public int? OwnedSince(T item) => Assigned.TryGetValue(item, out var epoch) || Revoking.TryGetValue(item, out epoch) ? epoch : null;
 
     public bool HasAssignmentOf(OwningMember<T> other) => Assigned == other.Assigned || Assigned.Keys.SequenceEqual(other.Assigned.Keys);
+
+    /// <summary>
+    /// Whether a valid heartbeat is an unchanged retry whose response was lost. The member must not advance before it learns its epoch,
+    /// because another retry would then be two epochs behind.
+    /// </summary>
+    public bool IsRetriedHeartbeat(int epoch, ValueSet<T>? reported) => reported is null && epoch != JoinEpoch && epoch != Epoch;
 
     /// <summary>Pairs the lists of a record. Records from before KIP-1251 have no assignment epochs.</summary>
     public static IEnumerable<KeyValuePair<T, int>> WithEpochs(IEnumerable<T> items, List<int>? epochs, int memberEpoch) =>

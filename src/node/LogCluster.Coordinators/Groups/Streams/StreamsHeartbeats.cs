@@ -38,13 +38,14 @@ internal static class StreamsHeartbeats
         var member = heartbeat.Update(before ?? new() { Id = request.MemberId });
         group.NoteProgress(request);
         Update(group, before, member, decision);
-        if (!member.IsReconciledTo(group.AssignmentEpoch))
+        var isRetry = member.IsRetriedHeartbeat(request.MemberEpoch, heartbeat.Owned);
+        if (!isRetry && !member.IsReconciledTo(group.AssignmentEpoch))
             member = group.Reconcile(member, heartbeat.Owned, decision);
 
         var response = ResponseTo(heartbeat, group, member, decision);
         // After an error the client reports its tasks, which shows whether it has missed its assignment.
         var knowsAssignment = before?.HasAssignmentOf(member) == true && heartbeat.Owned?.SequenceEqual(member.Assigned.Keys) != false;
-        if (request.MemberEpoch == ModernMember.JoinEpoch || !knowsAssignment)
+        if (request.MemberEpoch == ModernMember.JoinEpoch || isRetry || !knowsAssignment)
             (response.ActiveTasks, response.StandbyTasks, response.WarmupTasks) = member.Assigned.Keys.ByRole(
                 (id, partitions) => new StreamsGroupHeartbeatResponse.TaskIds { SubtopologyId = id, Partitions = partitions }
             );
