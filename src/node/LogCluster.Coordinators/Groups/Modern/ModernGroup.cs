@@ -67,17 +67,16 @@ internal abstract class ModernGroup(string id) : Group(id)
 
     public override void Delete(long wallClockMs) => Activity.End();
 
-    /// <summary>
-    /// Changes when one of the topics is created, deleted or given more partitions, and with a pause. Kafka has another function, so a
-    /// group that moves between the two gets one more epoch.
-    /// </summary>
-    public long HashOfTopics(MetadataImage image)
-    {
-        var hash = IsHeldIn(image) ? 1UL : 0UL;
-        foreach (var topic in Topics.Select(image.FindTopic).OfType<TopicImage>())
-            hash = unchecked(hash + topic.Id.High + (((topic.Id.Low * 2) + 1) * (ulong)topic.Partitions.Count));
-        return unchecked((long)hash);
-    }
+    /// <summary>Computes the metadata hash, which changes with the <see cref="TopicHashes"/> and with a pause.</summary>
+    public long HashOfTopics(MetadataImage image) => WithPause(TopicHashes.Of(TopicsIn(image), image), image);
+
+    /// <summary>Whether <see cref="MetadataHash"/> matches the image, whichever coordinator has stored it.</summary>
+    public bool HasCurrentHash(MetadataImage image) =>
+        MetadataHash == HashOfTopics(image) || MetadataHash == WithPause(TopicHashes.OfRelease011(TopicsIn(image)), image);
+
+    private List<TopicImage> TopicsIn(MetadataImage image) => [.. Topics.Select(image.FindTopic).OfType<TopicImage>()];
+
+    private long WithPause(long hash, MetadataImage image) => IsHeldIn(image) ? unchecked(hash + 1) : hash;
 }
 
 /// <summary>The members and the target assignment of a <see cref="ModernGroup"/>.</summary>

@@ -24,7 +24,7 @@ internal static class TargetAssignments
         /// <summary>Raises the epoch if the topics of the group have changed in the metadata.</summary>
         public void FollowMetadata(GroupDecisionBuilder decision)
         {
-            if (group.Activity.CheckedImageOffset != decision.Image.NextOffset && group.HashOfTopics(decision.Image) != group.MetadataHash)
+            if (group.Activity.CheckedImageOffset != decision.Image.NextOffset && !group.HasCurrentHash(decision.Image))
                 group.BumpEpoch(
                     new(
                         RebalanceCause.TopicsChanged,
