@@ -141,6 +141,9 @@ internal sealed class BrokerService : IDisposable
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = _config.ControllerSocketTimeout;
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));
+        // A standalone node cannot outlive its controller.
+        if (!settings.Quorum.IsAlone)
+            _ = _runtime.Loops.RunAsync("producer ids", _replicas.Transactions.ProducerIds.PrefetchAsync);
         _replicas.Amqp.Open(CreateAmqpContext);
         _replicas.Backup.Open(CreateBackupContext, _services.Authorizer);
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
@@ -211,6 +214,7 @@ internal sealed class BrokerService : IDisposable
     public void Dispose()
     {
         _lifecycle.Dispose();
+        _replicas.Transactions.ProducerIds.StopPrefetching();
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();
     }

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Lifecycle;
@@ -20,8 +21,7 @@ public sealed class PromptStopTests
         using var cluster = TestCluster.Combined(3);
         cluster.Run(async () =>
         {
-            cluster.Kill(2);
-            cluster.Kill(3);
+            await LoseQuorumAndProducerIdsAsync(cluster);
             await cluster.Delay(TimeSpan.FromSeconds(10));
             for (var producer = 0; producer < 3; producer++)
                 await (await cluster.ConnectAsync(1)).SendAsync(
@@ -38,8 +38,7 @@ public sealed class PromptStopTests
         using var cluster = TestCluster.Combined(3, ("controller.socket.timeout.ms", "10000"));
         cluster.Run(async () =>
         {
-            cluster.Kill(2);
-            cluster.Kill(3);
+            await LoseQuorumAndProducerIdsAsync(cluster);
             await cluster.Delay(TimeSpan.FromSeconds(10));
             var started = cluster.ClientTime.GetTimestamp();
             var responses = new List<Task<InitProducerIdResponse>>();
@@ -52,7 +51,8 @@ public sealed class PromptStopTests
                 );
             foreach (var response in responses)
                 Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await response).ErrorCode);
-            Assert.InRange(cluster.ClientTime.GetElapsedTime(started).TotalSeconds, 10, 15);
+            // They may join a prefetch that is already waiting.
+            Assert.InRange(cluster.ClientTime.GetElapsedTime(started).TotalSeconds, 0, 15);
         });
     }
 
@@ -108,5 +108,16 @@ public sealed class PromptStopTests
         await cluster.Delay(StopMax);
         Assert.True(stop.IsCompletedSuccessfully, $"The node has not stopped after {StopMax.TotalSeconds} s.");
         Assert.Empty(cluster.Failures);
+    }
+
+    private static async Task LoseQuorumAndProducerIdsAsync(TestCluster cluster)
+    {
+        await cluster.Delay(Moment / 2);
+        cluster.Kill(2);
+        cluster.Kill(3);
+        var request = new InitProducerIdRequest { TransactionalId = null };
+        using var connection = await cluster.ConnectAsync(1);
+        for (var i = 0; i < ProducerIdBlock.Size; i++)
+            Assert.Equal(ErrorCode.None, (await connection.CallAsync(request, TransactionRequests.InitVersion)).ErrorCode);
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
@@ -10,46 +11,90 @@ namespace LogCluster.Node.Coordination;
 /// Hands out producer ids from blocks that the controller allocates (KIP-730). No id is used twice in the life of a cluster. Thread-safe.
 /// </summary>
 /// <param name="brokerEpoch">The epoch of this broker's registration.</param>
-public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch)
+public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch, TimeProvider time)
 {
-    private readonly AsyncLock _lock = new();
-    private ProducerIdBlock _block;
-    private int _used;
+    /// <summary>The number of new producers that a prefetching pool can always serve during a controller outage.</summary>
+    private const int ReserveCount = ProducerIdBlock.Size / 2;
+
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
+
+    private readonly AsyncLock _allocation = new();
+    private readonly AsyncSignal _wakes = new(time);
+
+    /// <summary>The unused ids, in ascending order.</summary>
+    private readonly ConcurrentQueue<long> _ids = new();
     private volatile int _failures;
 
     /// <summary>Set once this broker is registered.</summary>
     public ControllerClient? Controller { get; set; }
 
-    /// <summary>Returns a producer id that was never used; null while no controller responds.</summary>
+    /// <summary>Returns a producer id that was never used; null if the pool is empty and no controller responds.</summary>
     public async ValueTask<long?> TryNextAsync()
     {
-        var failures = _failures;
-        using var turn = await _lock.AcquireAsync();
-        if (_used == _block.Count)
+        long id;
+        while (!_ids.TryDequeue(out id))
         {
-            // Requests that queued behind a failed allocation fail too, instead of each waiting for another timeout.
-            if (failures != _failures)
+            if (!await TryRefillAsync(countMin: 1))
                 return null;
-            if (await TryAllocateAsync() is not { } block)
-            {
-                _failures++;
-                return null;
-            }
-
-            (_block, _used) = (block, 0);
         }
 
-        Invariant.Check(_used < _block.Count);
-        return _block.FirstId + _used++;
+        if (_ids.Count < ReserveCount)
+            _wakes.Set();
+        return id;
     }
+
+    /// <summary>Allocates each block before it is required. Runs until <see cref="StopPrefetching"/>.</summary>
+    public async Task PrefetchAsync()
+    {
+        while (!_wakes.IsClosed)
+        {
+            var seen = _wakes.Version;
+            if (await TryRefillAsync(ReserveCount))
+                await _wakes.WaitAsync(seen, Timeout.InfiniteTimeSpan);
+            else
+                await _wakes.DelayAsync(RetryInterval);
+        }
+    }
+
+    public void StopPrefetching() => _wakes.Close();
 
     /// <summary>From now on neither this broker nor the controller gives out a lower id. False while no controller agrees.</summary>
     public async Task<bool> TrySkipToAsync(long firstIdMin)
     {
-        using var turn = await _lock.AcquireAsync();
-        if (_block.FirstId < firstIdMin && await TryAllocateAsync(firstIdMin) is { } block)
-            (_block, _used) = (block, 0);
-        return _block.FirstId >= firstIdMin;
+        using var turn = await _allocation.AcquireAsync();
+        if (_ids.TryPeek(out var next) && next >= firstIdMin)
+            return true;
+        if (await TryAllocateAsync(firstIdMin) is not { } block)
+            return false;
+        _ids.Clear();
+        Add(block);
+        return block.FirstId >= firstIdMin;
+    }
+
+    private async Task<bool> TryRefillAsync(int countMin)
+    {
+        var failures = _failures;
+        using var turn = await _allocation.AcquireAsync();
+        if (_ids.Count >= countMin)
+            return true;
+        // Requests that queued behind a failed allocation fail too, instead of each waiting for another timeout.
+        if (failures != _failures)
+            return false;
+        if (await TryAllocateAsync() is not { } block)
+        {
+            _failures++;
+            return false;
+        }
+
+        Add(block);
+        return true;
+    }
+
+    private void Add(ProducerIdBlock block)
+    {
+        Invariant.Check(block.Count > 0);
+        for (var i = 0; i < block.Count; i++)
+            _ids.Enqueue(block.FirstId + i);
     }
 
     private async Task<ProducerIdBlock?> TryAllocateAsync(long firstIdMin = 0)
