@@ -11,7 +11,7 @@ namespace LogCluster.KafkaApi.Records;
 
 /// <summary>
 /// Fetch 4-18: whole batches for consumers and followers, from memory or straight from the files. With fewer than MinBytes available it
-/// waits for more. Clients may use a session (KIP-227). A follower gets the offset where its log diverges (KIP-595). Consumers may read
+/// waits for more. Clients may use a session (KIP-227). A reader gets the offset where its log diverges (KIP-595). Consumers may read
 /// from a follower in their rack (11+, KIP-392). Errors name the current leader (12+, KIP-951).
 /// </summary>
 public sealed class FetchHandler(FetchService service, FetchSessionCache sessions, AdvertisedListeners advertised, TimeProvider time)

@@ -89,11 +89,8 @@ public sealed class PartitionReads
         };
         try
         {
-            if (fetch.LastFetchedEpoch != LeaderEpoch.None && DivergenceOf(fetch) is { } diverging)
-            {
-                var isKnown = diverging.Epoch != LeaderEpoch.None && fetch.Offset >= Log.LogStartOffset;
-                return isKnown ? found with { Diverging = diverging } : PartitionRead.Failed(ErrorCode.OffsetOutOfRange);
-            }
+            if (WithDivergence(found, new(fetch.Offset, fetch.LastFetchedEpoch)) is { } diverged)
+                return diverged;
 
             _context.Interleave?.Invoke();
             var read = Log.ReadChecked(fetch.Offset, bytesMax, long.MaxValue, minOneBatch);
@@ -125,11 +122,32 @@ public sealed class PartitionReads
 
     private CompactionMark? MarkOf(in ReadResult read) => Log.Config.Compacts || read.Mark?.EndOffset > 0 ? read.Mark : null;
 
-    private OffsetAndEpoch? DivergenceOf(in ReplicaFetch fetch) =>
-        _context.Failpoints.DivergenceOf(
-            Log.LeaderEpochs.EndOffsetFor(fetch.LastFetchedEpoch, Log.LogEndOffset),
-            new OffsetAndEpoch(fetch.Offset, fetch.LastFetchedEpoch)
-        );
+    /// <summary>
+    /// Checks a consumer's position against the leader epochs of this log (KIP-595). Returns null if the consumer may <see cref="Read"/>.
+    /// Otherwise the result has the diverging epoch, or OFFSET_OUT_OF_RANGE if the log does not know the consumer's last epoch.
+    /// </summary>
+    public PartitionRead? FindDivergence(OffsetAndEpoch position, LeaderEpoch currentEpoch, bool alsoFromFollower)
+    {
+        if (
+            position.Epoch == LeaderEpoch.None
+            || Check(currentEpoch, alsoFromFollower) != ErrorCode.None
+            || _partition.Settings.IsRestoring
+        )
+            return null;
+        var highWatermark = _partition.HighWatermark.Current;
+        return WithDivergence(new(ErrorCode.None, highWatermark, Log.LastStableOffset(highWatermark), Log.LogStartOffset, null), position);
+    }
+
+    private PartitionRead? WithDivergence(in PartitionRead empty, OffsetAndEpoch position)
+    {
+        if (
+            position.Epoch == LeaderEpoch.None
+            || _context.Failpoints.DivergenceOf(EndOfEpoch(position.Epoch), position) is not { } diverging
+        )
+            return null;
+        var isKnown = diverging.Epoch != LeaderEpoch.None && position.Offset >= Log.LogStartOffset;
+        return isKnown ? empty with { Diverging = diverging } : PartitionRead.Failed(ErrorCode.OffsetOutOfRange);
+    }
 
     /// <summary>Clients retry KAFKA_STORAGE_ERROR, and then find the replica that takes over. CORRUPT_MESSAGE is final.</summary>
     private PartitionRead Fail(in ReadResult read, long offset)
@@ -272,7 +290,7 @@ public readonly record struct PartitionRead(
     /// <summary>The log end offset before this read, if a replica has fetched; otherwise -1.</summary>
     public long LogEndOffset { get; init; } = -1;
 
-    /// <summary>Where the log of the replica that fetched diverges from this one (KIP-595). There is no slice then.</summary>
+    /// <summary>Where the records of the replica or consumer diverge from this log (KIP-595). There is no slice then.</summary>
     public OffsetAndEpoch? Diverging { get; init; }
 
     /// <summary>The mark of the log that the records come from. Null without records, and for a log without compaction.</summary>

@@ -97,8 +97,6 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
 
     private PartitionRead Read(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch, bool isFirst)
     {
-        if (!IsReplica && PreferredOver(partition, target) is { } preferred)
-            return partition.Reading.Redirect(target.CurrentEpoch, preferred);
         if (!IsReplica)
             return ReadAsConsumer(partition, target, limitBytes, minOneBatch);
         var fetch = new ReplicaFetch(
@@ -122,25 +120,30 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
 
     /// <summary>
     /// OFFSET_OUT_OF_RANGE makes a consumer skip records or start again. So only a leader that is sure of its role says that an offset lies
-    /// beyond the log. Any other replica may just lack the records of a new leader, and sends the consumer to look for that.
+    /// beyond the log, or diverges from it. Any other replica may just lack the records of a new leader, and redirects the consumer.
     /// </summary>
     private PartitionRead ReadAsConsumer(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch)
     {
-        var read = partition.Reading.Read(
-            target.FetchOffset,
-            target.CurrentEpoch,
-            limitBytes,
-            minOneBatch,
-            options.IsReadCommitted,
-            AlsoFromFollower,
-            client.Caller.Principal
-        );
+        var position = new OffsetAndEpoch(target.FetchOffset, target.Wanted.LastFetchedEpoch);
+        var diverged = partition.Reading.FindDivergence(position, target.CurrentEpoch, AlsoFromFollower);
+        if (diverged is null && PreferredOver(partition, target) is { } preferred)
+            return partition.Reading.Redirect(target.CurrentEpoch, preferred);
+        var read = diverged
+            ?? partition.Reading.Read(
+                target.FetchOffset,
+                target.CurrentEpoch,
+                limitBytes,
+                minOneBatch,
+                options.IsReadCommitted,
+                AlsoFromFollower,
+                client.Caller.Principal
+            );
 
         // The consumer gets no records yet, and no error: it asks for the same offset again. That also holds while the bucket fails,
         // because one error makes kafkajs drop the records of all other partitions.
         if (read.IsPending || (read is { IsRemote: true, Error: ErrorCode.KafkaStorageError } && !options.WantsBucketErrors))
             return read with { Error = ErrorCode.None };
-        if (read.Error != ErrorCode.OffsetOutOfRange || target.FetchOffset < partition.Log.LogStartOffset)
+        if (read is { Error: not ErrorCode.OffsetOutOfRange, Diverging: null } || target.FetchOffset < partition.Log.LogStartOffset)
             return read;
         var mayLag = (replicas.Gate.IsInDoubt && partition.LeadsOthers) || !partition.IsLeader;
         return mayLag ? PartitionRead.Failed(ErrorCode.NotLeaderOrFollower) : read;
