@@ -1,5 +1,6 @@
 using LogCluster.Admin.Configs;
 using LogCluster.Admin.Health;
+using LogCluster.Core;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
@@ -110,6 +111,23 @@ public sealed class RemediesTests
         );
 
     [Fact]
+    public void A_full_disk_recommends_a_trim_of_its_largest_user_topic()
+    {
+        var full = new Finding.DiskFull(
+            new(
+                new(2),
+                "/data",
+                ErrorCode.None,
+                100,
+                0,
+                [new(new("__consumer_offsets", 0), 50), new(new("orders", 0), 20), new(new("clicks", 0), 30)]
+            )
+        );
+        Assert.Equal("Trim clicks; ShowBroker 2", ButtonsOf(full));
+        Assert.Contains("logctl topics trim clicks", FindingText.Of(full), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Counts_agree_with_their_nouns()
     {
         Assert.Equal("all 259 partitions have a leader", FindingText.Of(new Finding.LeadersElected(259)));
@@ -123,7 +141,7 @@ public sealed class RemediesTests
         return TextOf(Remedies.Of(new(new("billing", 0, [], [sample]), condition, [new(sample, condition, null)]), "checkout"));
     }
 
-    private static string ButtonsOf(Finding finding) => TextOf(Remedies.Of(finding));
+    private static string ButtonsOf(Finding finding) => TextOf(Remedies.Of(finding, hasFullDisk: false));
 
     private static string TextOf(Remedy[] remedies) =>
         string.Join(

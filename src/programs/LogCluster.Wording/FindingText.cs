@@ -65,7 +65,12 @@ public static class FindingText
             Finding.BrokerUnregistered f => $"broker {f.Id} has replicas, but is not in the cluster",
             Finding.DiskFailed f => $"{f.Disk.Path} of broker {f.Disk.Broker} has failed ({f.Disk.Error.Name()})",
             Finding.DiskFull f => $"{f.Disk.Path} of broker {f.Disk.Broker} is {f.Disk.UsedPercent:0} % full, "
-                + $"with {Units.Size(f.Disk.FreeBytes ?? 0)} free",
+                + $"with {Units.Size(f.Disk.FreeBytes ?? 0)} free"
+                + (
+                    f.LargestTopic is { } largest
+                        ? $"; enlarge the disk, or delete old records of its largest topic: logctl topics trim {largest} --to 1h"
+                        : ""
+                ),
             Finding.LogDamaged f => $"{f.Partition} is damaged at offset {f.Offset} on broker {f.Broker}, in {f.File}",
             Finding.DisksInOrder f => (f.Count == 1 ? "1 log directory" : $"{f.Count} log directories")
                 + (f.FullestPercent is null ? "" : $"; {(f.Count == 1 ? "its" : "the fullest")} disk is {f.FullestPercent:0} % full")

@@ -20,7 +20,7 @@ public sealed class GuardedMembersTests
     private static readonly Dictionary<string, string[]> Harmless = new()
     {
         ["Partition"] = ["Faults", "HighWatermark", "IsOffline", "Leadership", "Log", "Reading", "TopicPartition"],
-        ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffsetAsync"],
+        ["PartitionReads"] = ["Check", "CheckLeader", "EndOfEpoch", "FindOffsetAsync", "StalledHighWatermark"],
         ["PartitionLog"] =
         [
             "GetActiveProducers",

@@ -192,6 +192,18 @@ internal sealed class TestCluster : IDisposable
     public ValueTask<IFrameChannel> OpenChannelAsync(int id, int port) =>
         _client.Network.ConnectAsync(new PeerAddress($"node{id}", port), CancellationToken.None);
 
+    /// <summary>Opens the admin library of logctl and the console on the client machine. The caller disposes it.</summary>
+    public Admin.AdminClient OpenAdmin(int id) =>
+        new(
+            new Admin.Connections.ClusterAccess(
+                _client.Network,
+                _client.Time,
+                "test",
+                [new($"node{id}", BrokerPort)],
+                TimeSpan.FromSeconds(30)
+            )
+        );
+
     public Task Delay(TimeSpan delay) => Task.Delay(delay, _client.Time);
 
     public void Dispose()

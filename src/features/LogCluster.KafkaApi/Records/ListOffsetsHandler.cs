@@ -132,6 +132,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
         try
         {
             var readCommitted = request.IsolationLevel == 1;
+            // Read before the search, so that no matching record is below it.
+            var stalled = partition.Reading.StalledHighWatermark;
             (response.ErrorCode, var place) = await partition.Reading.FindOffsetAsync(
                 wanted.Timestamp,
                 readCommitted,
@@ -139,6 +141,8 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
                 deadline.CanBeCanceled ? ClientOf(context) : null,
                 deadline
             );
+            if (response.ErrorCode == ErrorCode.OffsetNotAvailable)
+                response.StalledHighWatermark = stalled;
             if (response.ErrorCode == ErrorCode.OffsetNotAvailable && version < OffsetNotAvailableVersion)
                 response.ErrorCode = ErrorCode.LeaderNotAvailable;
             if (place is not { } found)

@@ -253,6 +253,9 @@ public sealed class PartitionReads
         FoundRecord At(long offset) => new(offset, -1, Log.LeaderEpochs.EpochAt(offset));
     }
 
+    /// <summary>The high watermark of a leader that has too few in-sync replicas to advance it; otherwise -1.</summary>
+    public long StalledHighWatermark => _partition.Producing.HasEnoughInSync ? -1 : _partition.HighWatermark.Current;
+
     /// <summary>Where an epoch ended in this log (KIP-101); both parts -1 for an epoch that the log does not know.</summary>
     public OffsetAndEpoch EndOfEpoch(LeaderEpoch epoch) => Log.LeaderEpochs.EndOffsetFor(epoch, Log.LogEndOffset);
 

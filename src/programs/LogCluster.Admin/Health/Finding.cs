@@ -98,7 +98,16 @@ public abstract record Finding
 
     public sealed record DiskFailed(LogDirectoryInfo Disk) : Finding;
 
-    public sealed record DiskFull(LogDirectoryInfo Disk) : Finding;
+    public sealed record DiskFull(LogDirectoryInfo Disk) : Finding
+    {
+        /// <summary>The user topic that occupies most of the disk; null if none has records.</summary>
+        public string? LargestTopic =>
+            Disk
+                .Logs.Where(log => log.Bytes > 0 && !log.Partition.Topic.StartsWith("__", StringComparison.Ordinal))
+                .GroupBy(log => log.Partition.Topic, StringComparer.Ordinal)
+                .MaxBy(logs => logs.Sum(log => log.Bytes))
+                ?.Key;
+    }
 
     public sealed record LogDamaged(TopicPartition Partition, NodeId Broker, long Offset, string File) : Finding;
 

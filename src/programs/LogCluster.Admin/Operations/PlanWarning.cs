@@ -112,4 +112,7 @@ public abstract record PlanWarning
     public sealed record MessagesExpired(long Count) : PlanWarning;
 
     public sealed record LoginEnds(string User) : PlanWarning;
+
+    /// <summary>A trim cannot delete the records above the high watermark of these partitions.</summary>
+    public sealed record UncommittedRecordsRemain(IReadOnlyList<TopicPartition> Partitions) : PlanWarning;
 }

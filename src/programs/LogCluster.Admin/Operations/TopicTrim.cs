@@ -1,5 +1,6 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Admin.Connections;
+using LogCluster.Admin.Logs;
 using LogCluster.Admin.Positions;
 using LogCluster.Admin.Topics;
 
@@ -8,24 +9,29 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Deletes the oldest records of partitions, by moving their log start offsets forward.</summary>
 public sealed class TopicTrim(AdminClient admin)
 {
+    /// <summary>Full disks stall the high watermark until a trim frees them, so the trim cannot wait for it.</summary>
+    private readonly OffsetClient _offsets = new(admin.Cluster) { AcceptsStalledEnd = true };
+
     /// <param name="to">The first record to keep.</param>
     public async Task<TrimPlan> PlanAsync(IReadOnlyCollection<TopicPartition> partitions, OffsetPosition to) =>
-        await PlanAsync(await admin.Records.ResolveAsync(to, partitions));
+        await PlanAsync(await new RecordClient(admin.Cluster, _offsets).ResolveAsync(to, partitions));
 
     /// <summary>Refuses an offset beyond the end of its log, which is more likely a typo than a wish to delete everything.</summary>
     public async Task<TrimPlan> PlanAsync(SortedDictionary<TopicPartition, long> targets)
     {
-        var logs = await admin.Records.OpenAsync(targets.Keys, isCommittedOnly: false);
+        var ends = await _offsets.FindAsync(targets.Keys, OffsetClient.Latest);
+        var starts = await _offsets.FindAsync(targets.Keys, OffsetClient.Earliest);
         foreach (var (id, target) in targets)
         {
-            if (target > logs.Ends[id])
-                throw new AdminException($"Offset {target} is outside of {id}, whose log ends at {logs.Ends[id]}.");
+            if (target > ends[id].Offset)
+                throw new AdminException($"Offset {target} is outside of {id}, whose log ends at {ends[id].Offset}.");
         }
 
         var topics = targets.Keys.Select(id => id.Topic).ToHashSet(StringComparer.Ordinal);
         // A log start offset never moves back.
-        return new([.. targets.Keys.Select(id => new OffsetMove(id, logs.Positions[id], Math.Max(logs.Positions[id], targets[id])))])
+        return new([.. targets.Keys.Select(id => new OffsetMove(id, starts[id].Offset, Math.Max(starts[id].Offset, targets[id])))])
         {
+            Stalled = [.. targets.Keys.Where(id => ends[id].IsStalledEnd && targets[id] == ends[id].Offset)],
             Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
         };
     }
@@ -42,6 +48,9 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
     public IReadOnlyList<OffsetMove> Moves { get; } = [.. Partitions.Where(move => move.To > move.From)];
 
     public IReadOnlyList<PlanWarning> Warnings =>
+        Stalled.Count == 0 ? Deletions : [.. Deletions, new PlanWarning.UncommittedRecordsRemain(Stalled)];
+
+    private IReadOnlyList<PlanWarning> Deletions =>
         Moves.Count == 0
             ? []
             :
@@ -51,6 +60,9 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
             ];
 
     internal IReadOnlyList<AmqpQueueStorage> Queues { get; init; } = [];
+
+    /// <summary>The partitions whose trim ends at a stalled high watermark.</summary>
+    internal IReadOnlyList<TopicPartition> Stalled { get; init; } = [];
 }
 
 /// <summary>The number of partitions that were to be trimmed, and the reason for each that was not.</summary>

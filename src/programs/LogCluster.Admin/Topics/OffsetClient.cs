@@ -13,6 +13,12 @@ public sealed class OffsetClient(Cluster cluster)
     /// <summary>How long a display waits for a partition whose leader is moving.</summary>
     private static readonly TimeSpan DisplayTimeout = TimeSpan.FromSeconds(2);
 
+    /// <summary>
+    /// Whether the high watermark counts as the end of a log whose new leader has too few in-sync replicas to confirm it (KIP-207).
+    /// It may be lower than an end offset that consumers have seen.
+    /// </summary>
+    internal bool AcceptsStalledEnd { get; init; }
+
     public Task<SortedDictionary<TopicPartition, ListedOffset>> FindAsync(
         IEnumerable<TopicPartition> partitions,
         long timestamp,
@@ -88,6 +94,13 @@ public sealed class OffsetClient(Cluster cluster)
             foreach (var partition in topic.Partitions)
             {
                 var id = new TopicPartition(topic.Name, partition.PartitionIndex);
+                if (AcceptsStalledEnd && partition.StalledHighWatermark >= 0)
+                {
+                    lock (found)
+                        found[id] = new(partition.StalledHighWatermark, -1, -1) { IsStalledEnd = true };
+                    continue;
+                }
+
                 if (partition.ErrorCode.IsRetriable())
                 {
                     retries.Add((id, partition.ErrorCode));
@@ -116,4 +129,7 @@ public readonly record struct ListedOffset(long Offset, long TimestampMs, int Le
 {
     /// <summary>With the earliest offset: what the leader has last removed since its start. Null if nothing, and on Apache Kafka.</summary>
     public RecordRemoval? LastRemoval { get; init; }
+
+    /// <summary>The offset is a stalled high watermark, and more records follow it.</summary>
+    internal bool IsStalledEnd { get; init; }
 }

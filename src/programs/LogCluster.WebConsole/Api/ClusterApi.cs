@@ -18,21 +18,23 @@ internal static class ClusterApi
         api.MapGet("/traffic", TrafficAsync).WithSummary("Throughput and latency of up to 180 minutes. Empty on Apache Kafka.");
     }
 
-    private static Task<View<CheckRow[]>> HealthAsync(Session session) =>
-        session.ViewAsync("health", async admin =>
-            (await HealthReport.RunAsync(admin, HealthReport.DefaultDiskPercentMax, CancellationToken.None)).Select(RowOf).ToArray()
-        );
+    private static Task<View<CheckRow[]>> HealthAsync(Session session) => session.ViewAsync("health", async admin =>
+        {
+            var checks = await HealthReport.RunAsync(admin, HealthReport.DefaultDiskPercentMax, CancellationToken.None);
+            var hasFullDisk = checks.SelectMany(check => check.Problems).Any(problem => problem is Finding.DiskFull);
+            return checks
+                .Select(check => RowOf(check, finding => new(FindingText.Of(finding), Remedies.Of(finding, hasFullDisk))))
+                .ToArray();
+        });
 
-    private static CheckRow RowOf(HealthCheck check) =>
+    private static CheckRow RowOf(HealthCheck check, Func<Finding?, FindingRow> rowOf) =>
         new(
             check.Area,
             check.IsHealthy,
             check.IsDenied,
-            check.IsHealthy ? [RowOf(check.Summary)] : [.. check.Problems.Select(RowOf)],
-            [.. check.Warnings.Select(RowOf)]
+            check.IsHealthy ? [rowOf(check.Summary)] : [.. check.Problems.Select(rowOf)],
+            [.. check.Warnings.Select(rowOf)]
         );
-
-    private static FindingRow RowOf(Finding? finding) => new(FindingText.Of(finding), Remedies.Of(finding));
 
     private static Task<View<NodeList>> NodesAsync(Session session) => session.ViewAsync("nodes", async admin =>
         {

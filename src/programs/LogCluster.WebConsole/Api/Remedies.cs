@@ -18,9 +18,11 @@ internal static class Remedies
     /// <summary>A finding may name thousands of partitions. The next ones get their buttons when the first are fixed.</summary>
     private const int ButtonsMax = 3;
 
-    public static Remedy[] Of(Finding? finding) =>
+    /// <param name="hasFullDisk">Replicas on a full disk rejoin the ISR once it has space, and a reassignment requires even more.</param>
+    public static Remedy[] Of(Finding? finding, bool hasFullDisk) =>
         finding switch
         {
+            Finding.UnderReplicated or Finding.BelowMinInSync when hasFullDisk => [],
             Finding.GroupUnwell { Group: { Description.IsQueue: true } queue } => [.. Of(queue), ForQueue(RemedyKind.ShowQueue, queue)],
             Finding.GroupUnwell f => [.. Of(f.Group), new(RemedyKind.ShowGroup, Name: f.Group.Description.Group)],
             Finding.UnderReplicated f => Moves(f.Partitions),
@@ -37,6 +39,7 @@ internal static class Remedies
             Finding.BrokerOutOfService f => Broker(f.Broker.Info.Id),
             Finding.BrokerUnregistered f => Broker(new(f.Id)),
             Finding.DiskFailed f => Broker(f.Disk.Broker),
+            Finding.DiskFull { LargestTopic: { } topic } f => [new(RemedyKind.Trim, topic), .. Broker(f.Disk.Broker)],
             Finding.DiskFull f => Broker(f.Disk.Broker),
             Finding.BucketFailing f => Broker(f.Broker),
             Finding.StoreFailing f => Broker(f.Broker),
@@ -199,4 +202,5 @@ public enum RemedyKind
     ShowGroup,
     ShowBroker,
     ShowExchange,
+    Trim,
 }

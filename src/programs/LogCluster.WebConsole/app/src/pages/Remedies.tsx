@@ -68,6 +68,8 @@ function actionOf({ kind, topic = "", partition: given, name = "", value = "" }:
       return { label: "Show the unread records", href: `${topicPath(topic)}?partition=${partition}&from=${value}` };
     case "ShowPartitions":
       return { label: `Show the partitions of ${topic}`, href: `${topicPath(topic)}?tab=partitions` };
+    case "Trim":
+      return { label: `Open ${topic} to trim it`, href: topicPath(topic) };
     case "ShowGroup":
       return { label: "Show the group", href: groupPath(name) };
     case "ShowBroker":
