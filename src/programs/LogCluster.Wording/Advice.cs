@@ -81,6 +81,10 @@ public static class Advice
         return sentences.Count == 0 ? null : string.Join(' ', sentences);
     }
 
+    internal static string CoordinatorUnavailable(string brokers) =>
+        $"the groups on {brokers} cannot be listed, because their coordinator is unavailable "
+        + $"(see logctl topics describe {CoordinatorKind.GroupTopic})";
+
     internal static string Unserved(string groups) =>
         $"{groups} cannot be described, because the cluster does not serve such groups yet (see logctl cluster finalize)";
 
@@ -90,6 +94,7 @@ public static class Advice
         return kind switch
         {
             OfflineKind.Groups => $"the groups in {named} are offline",
+            OfflineKind.GroupCoordinator => CoordinatorUnavailable(named),
             OfflineKind.Transactions => $"the transactions in {named} are offline",
             OfflineKind.Queue => $"part of the state of share group {named} is offline",
             OfflineKind.UnservedGroup => Unserved(named),

@@ -25,6 +25,7 @@ public static class FindingText
             Finding.LeadersElected f => f.Count == 0 ? "no partitions yet" : All(f.Count, "partition", "has a leader", "have a leader"),
             Finding.CoordinatorsOffline f => (f.Count == f.Total ? "" : $"some {f.Kind.Noun}s ")
                 + $"could not be checked: no leader for {f.Count} of {Plural.Of(f.Total, "partition")} of {f.Kind.Topic}",
+            Finding.GroupsUnlisted f => Advice.CoordinatorUnavailable(Excerpt.OfNames([.. f.Brokers])),
             Finding.InDoubt f => $"{f.Count} of them wait{(f.Count == 1 ? "s" : "")} for {Brokers(f.Absent)}: "
                 + "after recover-quorum or a restore, any replica may have the most records",
             Finding.UncleanElectionPossible f =>

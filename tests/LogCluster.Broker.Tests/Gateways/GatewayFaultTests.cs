@@ -236,4 +236,20 @@ public sealed class GatewayFaultTests
                 Assert.Equal([0, 1], served.Order());
             }
         );
+
+    [Fact]
+    public void Listings_fail_while_a_coordinator_partition_is_offline() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await client.CallAsync(new FindCoordinatorRequest { Key = "g" }, 1);
+                await client.CallAsync(new FindCoordinatorRequest { Key = "id", KeyType = 1 }, 1);
+                cluster.Kill(cluster.Bystander());
+                await cluster.PassAsync(5);
+                Assert.Equal(ErrorCode.CoordinatorNotAvailable, (await client.CallAsync(new ListGroupsRequest(), 4)).ErrorCode);
+                Assert.Equal(ErrorCode.CoordinatorLoadInProgress, (await client.CallAsync(new ListTransactionsRequest(), 0)).ErrorCode);
+            },
+            ("offsets.topic.replication.factor", "1"),
+            ("transaction.state.log.replication.factor", "1")
+        );
 }

@@ -1,7 +1,9 @@
+using LogCluster.Admin.Connections;
 using LogCluster.Admin.Operations;
 using LogCluster.Admin.Topics;
 using LogCluster.Broker.Tests.Effects;
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Replication;
 
@@ -32,4 +34,20 @@ public sealed class BelowMinIsrTests : IDisposable
             Assert.Equal(1, (await _trial.FetchAsync(1)).LogStartOffset);
         });
     }
+
+    [Fact]
+    public void A_listing_reports_the_groups_of_a_stalled_coordinator_as_missing() => Cluster.Run(1, async connection =>
+        {
+            var offsets = Requests.CreateTopic(CoordinatorKind.GroupTopic, partitions: -1);
+            (offsets.Topics[0].ReplicationFactor, offsets.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1, 2] }]);
+            await connection.CallAsync(offsets, Requests.CreateTopicsVersion);
+            await _trial.WaitAsync(2);
+            Cluster.Kill(2);
+            var commit = new OffsetCommitRequest { GroupId = "g", Topics = [new() { Name = Trial.Topic, Partitions = [new()] }] };
+            await connection.CallAsync(commit, 8);
+
+            using var admin = Cluster.OpenAdmin(1);
+            var (_, gaps) = await admin.Cluster.WithGapsAsync(admin.Groups.ListAsync);
+            Assert.Equal([new(OfflineKind.GroupCoordinator, "broker 1")], gaps.OfflineStates);
+        });
 }

@@ -128,6 +128,18 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
         return UntilAsync(() => Survey.AllHaveMetadataAsync(offset));
     }
 
+    /// <summary>Lists the connections of all nodes. Waits until an unresponsive broker responds or is fenced.</summary>
+    public async Task<List<SurveyResult.ConnectionFacts>> ListConnectionsAsync(string? host)
+    {
+        List<SurveyResult.ConnectionFacts>? connections = null;
+        await UntilAsync(async () =>
+        {
+            connections = await Survey.TryListConnectionsAsync(host);
+            return connections is not null;
+        });
+        return connections!;
+    }
+
     /// <summary>For the changes that AMQP has no method for. The caller checks the permissions.</summary>
     public Task ChangeAsync(IMessage change) =>
         UntilAsync(async () =>

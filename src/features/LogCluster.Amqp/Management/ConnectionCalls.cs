@@ -46,7 +46,7 @@ internal sealed class ConnectionCalls(ApiCall call)
         // The survey interrupts every connection of the cluster, and a caller without permissions can open none.
         if (!seesAll && !call.HostPermissions.HasAny)
             return [];
-        var all = await call.Survey.ConnectionsAsync(existing);
+        var all = await call.ListConnectionsAsync(existing);
         return seesAll ? all : all.FindAll(IsOwn);
     }
 

@@ -114,7 +114,7 @@ internal sealed class HostCalls(ApiCall call)
         await AlterAsync(QuorumHostsKey, host, adds: false);
         await AlterAsync(HostsKey, host, adds: false);
         call.Permissions.Audit($"deleted vhost '{host}'");
-        var connections = await call.Survey.ConnectionsAsync(host);
+        var connections = await call.ListConnectionsAsync(host);
         await call.UntilAsync(() => call.Survey.TryCloseAsync(connections, $"vhost '{host}' is deleted"));
 
         // Its clients may have declared their queues again.

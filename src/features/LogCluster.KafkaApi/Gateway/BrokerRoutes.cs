@@ -1,6 +1,7 @@
 using System.Globalization;
 using LogCluster.Core;
 using LogCluster.KafkaApi.Cluster;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
@@ -30,6 +31,8 @@ internal static class BrokerRoutes
 
     private static async Task<ListGroupsResponse?> ListGroupsAsync(SplitCall<ListGroupsRequest, ListGroupsResponse> call)
     {
+        if (HasOfflinePartition(SystemTopic.Offsets, call.Image))
+            return new() { ErrorCode = ErrorCode.CoordinatorNotAvailable };
         var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
         var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.Groups);
@@ -41,6 +44,8 @@ internal static class BrokerRoutes
         SplitCall<ListTransactionsRequest, ListTransactionsResponse> call
     )
     {
+        if (HasOfflinePartition(SystemTopic.Transactions, call.Image))
+            return new() { ErrorCode = ErrorCode.CoordinatorLoadInProgress };
         var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });
         var response = responses.Find(one => one.ErrorCode != ErrorCode.None) ?? responses.Join(one => one.TransactionStates);
@@ -50,6 +55,10 @@ internal static class BrokerRoutes
         response.TransactionStates = [.. response.TransactionStates.DistinctBy(one => one.TransactionalId, StringComparer.Ordinal)];
         return response;
     }
+
+    /// <summary>No broker lists the contents of a partition without a leader, so the merged listing would be incomplete.</summary>
+    private static bool HasOfflinePartition(SystemTopic topic, MetadataImage image) =>
+        image.FindTopic(topic.Name)?.Partitions.Values.Any(partition => partition.Leader == NodeId.None) == true;
 
     /// <summary>
     /// Merges the log directories of all brokers. Each path is prefixed with its broker id, because clients index directories by path.

@@ -8,7 +8,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
-/// <summary>Queries all live brokers for their queues and connections. Brokers that do not respond are omitted.</summary>
+/// <summary>Queries all live brokers for their queues and connections. Only the Try methods require every response.</summary>
 internal readonly struct ClusterSurvey(QueueFrontend frontend)
 {
     /// <summary>Handles a survey request on this node.</summary>
@@ -36,12 +36,14 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
             .SelectMany(result => result?.Leaders ?? [])
             .ToLookup(leader => leader.Queue);
 
-    public async Task<List<SurveyResult.ConnectionFacts>> ConnectionsAsync(string? host) =>
-        [
-            .. (await AskAsync(new() { WantsConnections = true }))
-                .SelectMany(result => result?.Connections ?? [])
-                .Where(connection => host is null || connection.VirtualHost == host),
-        ];
+    /// <summary>Lists the connections of a virtual host, or of all; null if a live node did not respond.</summary>
+    public async Task<List<SurveyResult.ConnectionFacts>?> TryListConnectionsAsync(string? host)
+    {
+        var results = await AskAsync(new() { WantsConnections = true });
+        return results.Contains(null)
+            ? null
+            : [.. results.SelectMany(result => result!.Connections).Where(connection => host is null || connection.VirtualHost == host)];
+    }
 
     public async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
         (await AskAsync(new() { WantsMemory = true }))

@@ -32,6 +32,9 @@ public enum OfflineKind
     /// <summary>All groups of the named partition.</summary>
     Groups,
 
+    /// <summary>All groups of the named broker, whose coordinator has failed or cannot commit to its log.</summary>
+    GroupCoordinator,
+
     /// <summary>All transactions of the named partition.</summary>
     Transactions,
 

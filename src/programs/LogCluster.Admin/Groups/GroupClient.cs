@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Groups;
 public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
 {
     /// <summary>
-    /// Asks every broker, because each knows only its own groups. Omits the groups of brokers that do not respond, and notes the gap.
+    /// Asks every broker, because each knows only its own groups. Omits the groups of unavailable coordinators, and notes the gap.
     /// </summary>
     public async Task<IReadOnlyList<GroupInfo>> ListAsync()
     {
@@ -17,7 +17,13 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         var lists = await Task.WhenAll(
             brokers
                 .Where(broker => !silent.Contains(broker.Id.Value))
-                .Select(async broker => await ListAsync(await cluster.ConnectAsync(broker.Id), broker.Id))
+                .Select(async broker =>
+                {
+                    var listed = await TryListAsync(await cluster.ConnectAsync(broker.Id), broker.Id);
+                    if (listed is null)
+                        cluster.Gaps.AddOffline(new(OfflineKind.GroupCoordinator, $"broker {broker.Id}"));
+                    return listed ?? [];
+                })
         );
         return [.. lists.SelectMany(list => list).OrderBy(group => group.Group, StringComparer.Ordinal)];
     }
@@ -116,7 +122,9 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
                 error = group.ErrorCode;
         }
 
-        var listed = notClassic.Count == 0 ? [] : await ListAsync(coordinator, NodeId.None);
+        var listed = notClassic.Count == 0 ? [] : await TryListAsync(coordinator, NodeId.None);
+        if (listed is null)
+            return (ErrorCode.CoordinatorNotAvailable, found);
         foreach (
             var ofType in listed
                 .Where(group => notClassic.Contains(group.Group))
@@ -152,7 +160,8 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         }
     }
 
-    private async Task<List<GroupInfo>> ListAsync(BrokerConnection connection, NodeId coordinator)
+    /// <summary>Lists the groups of one broker; null if its coordinator is unavailable.</summary>
+    private async Task<List<GroupInfo>?> TryListAsync(BrokerConnection connection, NodeId coordinator)
     {
         var delay = new RetryDelay(cluster.Time, cluster.Timeout);
         while (true)
@@ -164,9 +173,9 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
                 continue;
             }
 
-            // A broker without groups lists nothing.
-            if (response.Body.ErrorCode != ErrorCode.CoordinatorNotAvailable)
-                response.Body.ErrorCode.ThrowIfError($"Groups of broker {coordinator}");
+            if (response.Body.ErrorCode == ErrorCode.CoordinatorNotAvailable)
+                return null;
+            response.Body.ErrorCode.ThrowIfError($"Groups of broker {coordinator}");
             return response.Body.Groups.ConvertAll(group => new GroupInfo(
                 group.GroupId,
                 group.ProtocolType,

@@ -58,6 +58,8 @@ public abstract record Finding
 
     public sealed record CoordinatorsOffline(CoordinatorKind Kind, int Count, int Total) : Finding;
 
+    public sealed record GroupsUnlisted(IReadOnlyList<string> Brokers) : Finding;
+
     public sealed record InDoubt(int Count, IReadOnlyList<int> Absent) : Finding;
 
     public sealed record UncleanElectionPossible(IReadOnlyList<int> Absent) : Finding;

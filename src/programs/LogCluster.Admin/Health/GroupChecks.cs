@@ -20,6 +20,9 @@ internal static class GroupChecks
         );
         var isUnserved = gaps.OfflineStates.ToLookup(state => state.Kind == OfflineKind.UnservedGroup);
         admin.Cluster.Gaps.Add(gaps with { OfflineStates = [.. isUnserved[false]] });
+        var unlisted = gaps.OfflineStates.Where(state => state.Kind == OfflineKind.GroupCoordinator).Select(state => state.Name).ToList();
+        if (unlisted.Count > 0)
+            problems.Add(new Finding.GroupsUnlisted([.. unlisted.Order(StringComparer.Ordinal)]));
         if (isUnserved[true].Any())
             problems.Add(new Finding.GroupsUnserved([.. isUnserved[true].Select(state => state.Name).Order(StringComparer.Ordinal)]));
         var queues = described.FindAll(group => group.IsQueue);

@@ -80,13 +80,10 @@ public sealed class TransactionClient(Cluster cluster, OffsetClient offsetClient
         if (ids.Count == 0)
             return [];
         using var response = await connection.SendAsync(new DescribeTransactionsRequest { TransactionalIds = ids });
-        // An id that has just expired, or moved to another coordinator, is described as an error.
-        return
-        [
-            .. response
-                .Body.TransactionStates.Where(described => described.ErrorCode == ErrorCode.None)
-                .Select(described => From(described, coordinator)),
-        ];
+        // An id may have expired since it was listed. Any other error would hide an existing transaction.
+        var existing = response.Body.TransactionStates.FindAll(described => described.ErrorCode != ErrorCode.TransactionalIdNotFound);
+        existing.ForEach(described => described.ErrorCode.ThrowIfError($"Transactions of broker {coordinator}"));
+        return existing.ConvertAll(described => From(described, coordinator));
     }
 
     private TransactionInfo From(DescribeTransactionsResponse.DescribedTransaction described, NodeId coordinator) =>
