@@ -146,7 +146,7 @@ public sealed class BrokerNode(
                 return [$"The node is starting: {MissingForStart}."];
             return
             [
-                .. _service is { IsFenced: true } ? ["The controller has fenced this broker."] : Array.Empty<string>(),
+                .. _service?.ReasonOutOfService is { } reason ? [reason] : Array.Empty<string>(),
                 .. _stalls?.Reasons ?? [],
                 // The broker gave up its leaderships. A rolling update that went on now could leave too few replicas in sync.
                 .. _storage.Full.Select(directory => $"The disk of {directory} is full: its partitions reject writes."),

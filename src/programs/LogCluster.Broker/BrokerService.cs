@@ -33,6 +33,7 @@ internal sealed class BrokerService : IDisposable
     private readonly NodeReplicas _replicas;
     private readonly MetadataQuorum _quorum;
     private readonly BrokerLifecycle _lifecycle;
+    private readonly IsolationCheck _isolation;
     private readonly ConnectionServer _server;
     private readonly LeaderRouter _lagRouter;
     private readonly GroupSampler _sampler;
@@ -69,6 +70,7 @@ internal sealed class BrokerService : IDisposable
             runtime.Time,
             runtime.Logging.Of(LogArea.Node)
         );
+        _isolation = new(_self, services.Gate, config.BrokerSessionTimeout, replicas.Replication, runtime);
         var stranded = new StrandedClients(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network));
         var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
         {
@@ -88,7 +90,10 @@ internal sealed class BrokerService : IDisposable
     public GroupReports Groups { get; }
 
     /// <summary>True when the controller lets other brokers lead what this one led. From any thread.</summary>
-    public bool IsFenced => _services.Metadata.Current.Brokers.GetValueOrDefault(_self) is { IsFenced: true };
+    private bool IsFenced => _services.Metadata.Current.Brokers.GetValueOrDefault(_self) is { IsFenced: true };
+
+    /// <summary>Why the cluster sends no clients to this broker, as a sentence; null while it does. From any thread.</summary>
+    public string? ReasonOutOfService => IsFenced ? IsolationCheck.FencedReason : _isolation.Reason;
 
     /// <summary>What a start waits for now, as the end of a sentence. From any thread.</summary>
     public string MissingForStart =>
@@ -149,6 +154,8 @@ internal sealed class BrokerService : IDisposable
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
+        if (!settings.Quorum.IsAlone)
+            _ = _runtime.Loops.RunAsync("isolation check", _isolation.RunAsync);
         if (installation is not null)
         {
             // If this node has replaced the last Kafka node, the controller is about to raise the level that users require.
@@ -214,6 +221,7 @@ internal sealed class BrokerService : IDisposable
     public void Dispose()
     {
         _lifecycle.Dispose();
+        _isolation.Dispose();
         _replicas.Transactions.ProducerIds.StopPrefetching();
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();

@@ -72,4 +72,42 @@ public sealed class ReadinessTests
                 await cluster.Delay(TimeSpan.FromMilliseconds(100));
         });
     }
+
+    [Theory]
+    [InlineData(1, "has fenced this broker")]
+    [InlineData(3, "neither an active controller nor 2 other brokers")]
+    public void An_isolated_broker_is_not_ready_until_the_network_recovers(int lastUnreachable, string reason)
+    {
+        using var cluster = new TestCluster(["controller", "broker", "broker", "broker"]);
+        cluster.World.RunFor(TimeSpan.FromSeconds(2));
+        for (var id = 1; id <= lastUnreachable; id++)
+        {
+            cluster.World.Links.Block("node4", $"node{id}");
+            cluster.World.Links.Block($"node{id}", "node4");
+        }
+
+        cluster.World.RunFor(TimeSpan.FromSeconds(25));
+        Assert.Contains(reason, Assert.Single(cluster.Node(4).ReasonsNotReady), StringComparison.Ordinal);
+        Assert.Empty(cluster.Node(2).ReasonsNotReady);
+        cluster.World.Links.OpenAll();
+        cluster.World.RunFor(TimeSpan.FromSeconds(10));
+        Assert.Empty(cluster.Node(4).ReasonsNotReady);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void A_broker_stays_ready_during_a_controller_outage(int lastKilled)
+    {
+        using var cluster = new TestCluster(["controller", "broker", "broker", "broker"]);
+        cluster.World.RunFor(TimeSpan.FromSeconds(2));
+        cluster.World.Links.Unplug("node1");
+        for (var id = 1; id <= lastKilled; id++)
+            cluster.Kill(id);
+        for (var second = 0; second < 40; second++)
+        {
+            cluster.World.RunFor(TimeSpan.FromSeconds(1));
+            Assert.Empty(cluster.Node(4).ReasonsNotReady);
+        }
+    }
 }

@@ -27,6 +27,7 @@ public static class NodeClientIds
         "schema-reads-",
         "schema-calls-",
         "gateway-probe-",
+        "isolation-",
         "stop check-",
     ];
 

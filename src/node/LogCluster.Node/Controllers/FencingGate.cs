@@ -19,7 +19,10 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     public TimeSpan SilenceMax => silenceMax;
 
     /// <summary>True when the controller may have made decisions about this broker that have not arrived here.</summary>
-    public bool IsInDoubt => _isControllerGone || time.GetElapsedTime(Volatile.Read(ref _confirmedAt)) > silenceMax;
+    public bool IsInDoubt => _isControllerGone || Silence > silenceMax;
+
+    /// <summary>The time since this broker sent the last heartbeat that got a response.</summary>
+    public TimeSpan Silence => time.GetElapsedTime(Volatile.Read(ref _confirmedAt));
 
     /// <summary>Completes at once, except during the start and after a silence.</summary>
     public ValueTask PassAsync()
