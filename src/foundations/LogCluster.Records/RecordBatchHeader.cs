@@ -150,5 +150,8 @@ public static class ProducerSequence
 {
     public static int Add(int sequence, int count) => (int)(((long)sequence + count) & int.MaxValue);
 
+    /// <summary>Compares two sequence numbers, which have 31 bits and wrap around.</summary>
+    public static bool IsAfter(int sequence, int other) => unchecked((sequence - other) << 1) > 0;
+
     public static int Next(int sequence) => Add(sequence, 1);
 }

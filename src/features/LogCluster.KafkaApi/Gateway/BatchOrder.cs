@@ -1,4 +1,6 @@
 using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Records;
 using LogCluster.Records;
 
 namespace LogCluster.KafkaApi.Gateway;
@@ -20,42 +22,52 @@ internal sealed class BatchOrder
     /// </summary>
     private const int RefusalsMax = 4;
 
+    /// <summary>Unknown partitions are registered only below this number of entries, because a client can invent any number.</summary>
+    private const int UnknownCountMax = 256;
+
     private readonly Lock _lock = new();
-    private readonly Dictionary<TopicIdPartition, Unconfirmed> _open = [];
+    private readonly Dictionary<(TopicKey Topic, int Index), Unconfirmed> _open = [];
 
     /// <summary>Registers a batch. Returns false if it must not be forwarded.</summary>
-    public bool Admit(TopicIdPartition id, in RecordBatchHeader batch, Destination destination)
+    public bool Admit((TopicKey Topic, int Index) id, in RecordBatchHeader batch, Destination destination)
     {
         lock (_lock)
         {
-            if (Find(id, batch) is not { Refusals: < RefusalsMax } open || !IsAfter(batch.BaseSequence, open.First))
+            if (Find(id, batch) is not { Refusals: < RefusalsMax } open || !ProducerSequence.IsAfter(batch.BaseSequence, open.First))
                 open = new((batch.ProducerId, batch.ProducerEpoch), destination, batch.BaseSequence);
             _open[id] = open with { End = EndOf(batch), Refusals = open.Refusals + (destination == open.Destination ? 0 : 1) };
             return destination == open.Destination;
         }
     }
 
-    /// <summary>Marks a batch and all earlier batches as appended by the leader.</summary>
-    public void OnWritten(TopicIdPartition id, in RecordBatchHeader batch)
+    /// <summary>Registers a batch for a partition that this node does not know yet, so that the next batch cannot overtake it.</summary>
+    public void OnUnknownPartition((TopicKey Topic, int Index) id, in RecordBatchHeader batch)
     {
         lock (_lock)
         {
-            if (Find(id, batch) is not { } open || !IsAfter(EndOf(batch), open.First))
+            if (batch.HasProducerId && _open.Count < UnknownCountMax && id.Topic.Name.Length <= TopicNames.LengthMax)
+                _ = Admit(id, batch, new(Link: null, LeaderEpoch.None));
+        }
+    }
+
+    /// <summary>Marks a batch and all earlier batches as appended by the leader.</summary>
+    public void OnWritten((TopicKey Topic, int Index) id, in RecordBatchHeader batch)
+    {
+        lock (_lock)
+        {
+            if (Find(id, batch) is not { } open || !ProducerSequence.IsAfter(EndOf(batch), open.First))
                 return;
-            if (IsAfter(open.End, EndOf(batch)))
+            if (ProducerSequence.IsAfter(open.End, EndOf(batch)))
                 _open[id] = open with { First = EndOf(batch), Refusals = 0 };
             else
                 _open.Remove(id);
         }
     }
 
-    private Unconfirmed? Find(TopicIdPartition id, in RecordBatchHeader batch) =>
+    private Unconfirmed? Find((TopicKey Topic, int Index) id, in RecordBatchHeader batch) =>
         _open.TryGetValue(id, out var open) && open.Producer == (batch.ProducerId, batch.ProducerEpoch) ? open : null;
 
     private static int EndOf(in RecordBatchHeader batch) => unchecked(batch.BaseSequence + batch.LastOffsetDelta + 1) & int.MaxValue;
-
-    /// <summary>Compares two sequence numbers, which have 31 bits and wrap around.</summary>
-    private static bool IsAfter(int sequence, int other) => unchecked((sequence - other) << 1) > 0;
 
     /// <summary>The connection and leader epoch to which a batch is routed.</summary>
     /// <param name="Link">The upstream connection; null for the local node.</param>

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Records;
@@ -54,7 +55,7 @@ internal static class ProduceRoute
                 errors[new(topicId, partition.Index)] = partition.ErrorCode;
         }
 
-        foreach (var (id, header, ticket) in batches)
+        foreach (var (id, key, header, ticket) in batches)
         {
             Invariant.Check(errors.TryGetValue(id, out var error));
             // A leader that rejects a corrupt batch accepts the next batch on a direct connection too.
@@ -62,7 +63,7 @@ internal static class ProduceRoute
             if (ticket is not null)
                 call.Gateway.Barrier.CompleteAsync(ticket.Value, hasFailed).OnFailure(call.Node.Report);
             else if (error == ErrorCode.None)
-                call.Gateway.Order.OnWritten(id, header);
+                call.Gateway.Order.OnWritten((key, id.Partition), header);
         }
     }
 
@@ -76,23 +77,26 @@ internal static class ProduceRoute
     {
         foreach (var topic in part.Request.TopicData)
         {
-            if (call.FindTopic(topic.Name, topic.TopicId) is not { } known)
-                continue;
+            var known = call.FindTopic(topic.Name, topic.TopicId);
+            var key = new TopicKey(topic.TopicId, topic.Name, IsById: !topic.TopicId.IsZero);
             var early = new List<ProduceRequest.PartitionProduceData>();
             foreach (var data in topic.PartitionData)
             {
-                if (
-                    RecordBatchHeader.TryRead(data.Records.Memory.Span, out var header) != BatchReadStatus.Complete
-                    || !known.Partitions.TryGetValue(data.Index, out var placed)
-                )
+                if (RecordBatchHeader.TryRead(data.Records.Memory.Span, out var header) != BatchReadStatus.Complete)
                     continue;
+                if (known is null || !known.Partitions.TryGetValue(data.Index, out var placed))
+                {
+                    call.Gateway.Order.OnUnknownPartition((key, data.Index), header);
+                    continue;
+                }
+
                 var id = new TopicIdPartition(known.Id, data.Index);
                 var destination = new BatchOrder.Destination(part.Link, placed.LeaderEpoch);
                 RetryBarrier.Ticket? ticket = header.HasProducerId
                     ? null
                     : call.Gateway.Barrier.Admit(id, header.BaseTimestampMs, destination);
-                var isAdmitted = ticket?.IsAdmitted ?? call.Gateway.Order.Admit(id, header, destination);
-                batches.Add(new(id, header, ticket));
+                var isAdmitted = ticket?.IsAdmitted ?? call.Gateway.Order.Admit((key, data.Index), header, destination);
+                batches.Add(new(id, key, header, ticket));
                 if (!isAdmitted && call.Node.Failpoints.RejectsQueuedBatches)
                     early.Add(data);
             }
@@ -134,5 +138,5 @@ internal static class ProduceRoute
         };
 
     /// <summary>A batch that awaits its outcome. Only a non-idempotent batch has a ticket.</summary>
-    private readonly record struct TrackedBatch(TopicIdPartition Id, RecordBatchHeader Header, RetryBarrier.Ticket? Ticket);
+    private readonly record struct TrackedBatch(TopicIdPartition Id, TopicKey Topic, RecordBatchHeader Header, RetryBarrier.Ticket? Ticket);
 }

@@ -161,7 +161,7 @@ public sealed class LeaderAppends
             deferred
         );
         if (appended.Error == ErrorCode.OutOfOrderSequenceNumber && MayFollowPostponed(batch.Header))
-            return ProduceResult.Refused(ErrorCode.NotEnoughReplicas, "An earlier batch was just rejected, and must be retried first.");
+            return ProduceResult.Deferred;
         if (appended.Error == ErrorCode.RecordListTooLarge && FindOriginal(batch.Bytes.Span, epoch) is { } original)
             return original;
         if (!appended.Succeeded)
@@ -365,6 +365,10 @@ public sealed record ProduceResult(
     public LeaderEpoch LeaderEpoch { get; init; } = LeaderEpoch.None;
 
     public IReadOnlyList<RecordError> RecordErrors { get; init; } = [];
+
+    /// <summary>The result of a batch that must wait for an earlier one. Producers retry this error without changing their epoch.</summary>
+    public static ProduceResult Deferred { get; } =
+        Refused(ErrorCode.NotEnoughReplicas, "An earlier batch was just rejected, and must be retried first.");
 
     public static ProduceResult Refused(ErrorCode error, string? message = null) => new(error, message, -1, -1, -1, -1);
 }

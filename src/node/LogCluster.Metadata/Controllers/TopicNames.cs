@@ -7,7 +7,7 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 public static class TopicNames
 {
-    private const int LengthMax = 249;
+    public const int LengthMax = 249;
 
     /// <summary>The topic of the cluster metadata. Only the quorum writes to it.</summary>
     public const string Metadata = "__cluster_metadata";

@@ -41,6 +41,8 @@ public sealed class ProduceService(
     /// <summary>The time after which a paused schema validation is abandoned: the default delivery timeout of Java producers.</summary>
     private static readonly TimeSpan ValidationTimeMax = TimeSpan.FromMinutes(2);
 
+    private readonly RejectedBatches _rejected = new(node.Time);
+
     /// <summary>
     /// Gives each batch its result; afterwards the memory of the batches is not used again. It completes at once unless a transaction must
     /// be verified or a schema applied. To keep the order of its records, a connection must start no other call until then.
@@ -176,7 +178,7 @@ public sealed class ProduceService(
     /// <summary>Gives the batch its result; false if validation is paused or needs the newest schemas.</summary>
     private bool TryAppend(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
     {
-        if (Append(call, batch, partition, transaction) is not { } result)
+        if (AppendInOrder(call, batch, partition, transaction) is not { } result)
             return false;
         batch.Result = result;
         node.Metrics?.Produced(partition?.TopicPartition.Topic ?? batch.Topic.Name, batch.Records.Length, result.Error);
@@ -186,6 +188,21 @@ public sealed class ProduceService(
         if (!partition!.Producing.MayAcknowledge(result, call.Acks))
             (call.Pending ??= []).Add((partition, batch));
         return true;
+    }
+
+    /// <summary>Appends a client's batch unless it would overtake a rejected batch. Nodes order their own batches.</summary>
+    private ProduceResult? AppendInOrder(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
+    {
+        if (!call.IsOfClient)
+            return Append(call, batch, partition, transaction);
+        if (_rejected.MustDefer(batch, partition))
+            return ProduceResult.Deferred;
+        var result = Append(call, batch, partition, transaction);
+        // A partition that has begun to verify a transaction awaits the retry itself.
+        var isAwaited = partition is not null && transaction?.VerificationOf(partition.TopicPartition) is not null;
+        if (result is not null && !isAwaited)
+            _rejected.OnResult(batch, partition, result.Error);
+        return result;
     }
 
     /// <summary>Appends one batch. Returns null if validation is paused or needs the newest schemas.</summary>

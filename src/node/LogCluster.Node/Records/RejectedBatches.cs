@@ -1,0 +1,85 @@
+using System.Collections.Concurrent;
+using LogCluster.Core;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Records;
+using LogCluster.Replication.InSync;
+
+namespace LogCluster.Node.Records;
+
+/// <summary>
+/// Prevents pipelined batches from overtaking the rejected first batch of an idempotent producer. A log accepts any sequence from an
+/// unknown producer, whose state may have expired. If it appended the second batch, every retry of the first would be out of order. The
+/// node therefore remembers the earliest rejected batch, even if the partition does not exist yet, and defers later ones. Thread-safe.
+/// </summary>
+internal sealed class RejectedBatches(TimeProvider time)
+{
+    /// <summary>The default request timeout of clients. A producer may abandon its batch, so the deferral must end.</summary>
+    private const long RetentionMs = 30_000;
+
+    /// <summary>After this many new entries, only the newest this many are retained. That limits the table to a few megabytes.</summary>
+    private const int EvictionCount = 10_000;
+
+    private readonly ConcurrentDictionary<Key, Rejection> _rejections = new();
+    private int _addedCount;
+
+    /// <summary>When the newest entry expires, on the monotonic clock; later appends skip the table.</summary>
+    private long _endMs;
+
+    /// <summary>Whether the batch must wait for the retry of an earlier batch.</summary>
+    public bool MustDefer(ProducedBatch batch, Partition? partition) =>
+        HasEntries()
+        && TryRead(batch, out var key, out var sequence)
+        && Find(key) is { } earliest
+        && ProducerSequence.IsAfter(sequence, earliest.Sequence)
+        && partition is { IsLeader: true }
+        && partition.Log.FindProducer(key.ProducerId) is null;
+
+    /// <summary>Records the outcome of a batch that was not deferred.</summary>
+    public void OnResult(ProducedBatch batch, Partition? partition, ErrorCode error)
+    {
+        // The Java producer splits an oversized batch, and retries its sequences.
+        var isRetried = error.IsRetriable() || error == ErrorCode.MessageTooLarge;
+        if ((!isRetried && !HasEntries()) || !TryRead(batch, out var key, out var sequence))
+            return;
+        if (isRetried && (partition is not { IsClosed: false } || partition.Log.FindProducer(key.ProducerId) is null))
+            Add(key, sequence);
+        else if (Find(key) is not null)
+            _rejections.TryRemove(key, out _);
+    }
+
+    private void Add(Key key, int sequence)
+    {
+        var known = Find(key);
+        if (known is null && Interlocked.Increment(ref _addedCount) % EvictionCount == 0)
+            Evict();
+        var endMs = time.MonotonicMs() + RetentionMs;
+        _rejections[key] = new(known is not null && ProducerSequence.IsAfter(sequence, known.Sequence) ? known.Sequence : sequence, endMs);
+        Volatile.Write(ref _endMs, endMs);
+    }
+
+    private void Evict()
+    {
+        foreach (var (rank, entry) in _rejections.ToArray().OrderByDescending(entry => entry.Value.EndMs).Index())
+        {
+            if (rank >= EvictionCount || entry.Value.EndMs <= time.MonotonicMs())
+                _rejections.TryRemove(entry);
+        }
+    }
+
+    private Rejection? Find(Key key) => _rejections.TryGetValue(key, out var found) && found.EndMs > time.MonotonicMs() ? found : null;
+
+    private bool HasEntries() => Volatile.Read(ref _endMs) is > 0 and var endMs && endMs > time.MonotonicMs();
+
+    private static bool TryRead(ProducedBatch batch, out Key key, out int sequence)
+    {
+        (key, sequence) = (default, 0);
+        if (batch.Records.IsNull || RecordBatchHeader.TryRead(batch.Records.Memory.Span, out var header) != BatchReadStatus.Complete)
+            return false;
+        (key, sequence) = (new(batch.Topic, batch.Partition, header.ProducerId, header.ProducerEpoch), header.BaseSequence);
+        return header.HasProducerId && batch.Topic.Name.Length <= TopicNames.LengthMax;
+    }
+
+    private readonly record struct Key(TopicKey Topic, int Partition, long ProducerId, short ProducerEpoch);
+
+    private sealed record Rejection(int Sequence, long EndMs);
+}

@@ -1,0 +1,84 @@
+using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.Gateways;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+
+namespace LogCluster.Broker.Tests.Producing;
+
+/// <summary>A pipelined batch must not overtake the rejected first batch of an idempotent producer (KAFKA-15591).</summary>
+public sealed class OvertakingTests
+{
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(int.MaxValue, 0)]
+    public void The_topic_is_created_between_two_batches(int first, int second)
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            Assert.Equal(ErrorCode.UnknownTopicOrPartition, await SendAsync(connection, first));
+            await connection.CreateTopicAsync("t");
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(connection, second));
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, first));
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, second));
+
+            await connection.DeleteTopicAsync("t");
+            await connection.CreateTopicAsync("t");
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, second + 1));
+        });
+    }
+
+    [Fact]
+    public void The_ISR_of_a_partition_with_records_recovers_between_two_batches()
+    {
+        using var trial = new Trial([1, 2], [("min.insync.replicas", "2")]);
+        trial.Cluster.Run(() => trial.PutAsync());
+        trial.Cluster.Stop(2);
+        trial.Cluster.Run(1, async connection => Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(connection, 0)));
+        trial.Cluster.Start(2);
+        trial.Cluster.Run(1, async connection =>
+        {
+            await trial.Cluster.UntilInSyncAsync(1, "t", 2);
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(connection, 1));
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, 0));
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, 1));
+        });
+    }
+
+    [Fact]
+    public void An_abandoned_batch_delays_its_producer_only_briefly_and_no_other_epoch()
+    {
+        using var broker = new TestBroker();
+        broker.Run(async connection =>
+        {
+            await SendAsync(connection, 0);
+            await SendAsync(connection, 0, partition: 1);
+            await connection.CreateTopicAsync("t", partitions: 2);
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync("t", Batches.Idempotent(5, 1, 7, "a"), partition: 1)).ErrorCode);
+            await broker.Delay(TimeSpan.FromSeconds(20));
+            Assert.Equal(ErrorCode.NotEnoughReplicas, await SendAsync(connection, 1));
+            await broker.Delay(TimeSpan.FromSeconds(11));
+            Assert.Equal(ErrorCode.None, await SendAsync(connection, 1));
+        });
+    }
+
+    [Fact]
+    public void A_gateway_learns_of_the_topic_between_two_batches() =>
+        GatewayCluster.Run(
+            async (cluster, client) =>
+            {
+                for (var partition = 0; partition < 3; partition++)
+                    Assert.Equal(ErrorCode.UnknownTopicOrPartition, await SendAsync(client, 0, partition, "new"));
+                await cluster.CreateReplicatedAsync("new", partitions: 3);
+                for (var partition = 0; partition < 3; partition++)
+                {
+                    Assert.True((await SendAsync(client, 1, partition, "new")).IsRetriable());
+                    Assert.Equal(ErrorCode.None, await SendAsync(client, 0, partition, "new"));
+                    Assert.Equal(ErrorCode.None, await SendAsync(client, 1, partition, "new"));
+                }
+            }
+        );
+
+    private static async Task<ErrorCode> SendAsync(TestConnection connection, int sequence, int partition = 0, string topic = "t") =>
+        (await connection.ProduceAsync(topic, Batches.Idempotent(5, 0, sequence, "a"), partition: partition)).ErrorCode;
+}
