@@ -253,6 +253,7 @@ public sealed class BrokerNode(
     private async Task StartAsync(NodeSettings settings, CancellationToken stop)
     {
         var reserved = CreateDisk();
+        var duplicates = new DuplicateNodeGuard(Self, reserved, DataDirectory, config.BrokerSessionTimeout, time);
         var runtime = _runtime = CreateRuntime(reserved);
         var tiered = new TieredLogs(runtime, settings, config);
         tiered.Refuse();
@@ -269,6 +270,7 @@ public sealed class BrokerNode(
         _discovery = discovers ? new ClusterDiscovery(runtime, settings, Authorizer) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
+        duplicates.RefuseIfMarked();
         var hasCopyId = config.RemoteLogStorageCopyId is { Length: > 0 };
         new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController), hasCopyId).RefuseOrRestore();
         tiered.Mark();
@@ -328,8 +330,8 @@ public sealed class BrokerNode(
 
         if (settings.IsBroker)
         {
-            _service = new BrokerService(runtime, identity, config, replicas, quorum, services, apis, _metrics);
-            await _service.StartAsync(settings, Limits, Installation, stop);
+            _service = new BrokerService(runtime, identity, duplicates, config, replicas, quorum, services, apis, _metrics);
+            await _service.StartAsync(settings, Limits, Installation, Fail, stop);
         }
 
         _isStarted = true;

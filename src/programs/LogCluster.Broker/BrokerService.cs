@@ -43,6 +43,7 @@ internal sealed class BrokerService : IDisposable
     public BrokerService(
         NodeRuntime runtime,
         BrokerIdentity identity,
+        DuplicateNodeGuard duplicates,
         NodeConfig config,
         NodeReplicas replicas,
         MetadataQuorum quorum,
@@ -64,6 +65,7 @@ internal sealed class BrokerService : IDisposable
             replicas.Partitions.Directories,
             client,
             services.Gate,
+            duplicates,
             services.Metadata,
             quorum.Applied,
             quorum.Raft,
@@ -120,7 +122,13 @@ internal sealed class BrokerService : IDisposable
     /// Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.
     /// </summary>
     /// <param name="installation">Comes before the listeners for AMQP, so their first client finds it.</param>
-    public async Task StartAsync(NodeSettings settings, ProcessLimits limits, Installation? installation, CancellationToken stop)
+    public async Task StartAsync(
+        NodeSettings settings,
+        ProcessLimits limits,
+        Installation? installation,
+        Action<Exception> fail,
+        CancellationToken stop
+    )
     {
         await _lifecycle.RegisterAsync(_config.InitialBrokerRegistrationTimeout, stop);
         if (settings.AmqpListeners.Count > 0)
@@ -152,7 +160,7 @@ internal sealed class BrokerService : IDisposable
         _replicas.Amqp.Open(CreateAmqpContext);
         _replicas.Backup.Open(CreateBackupContext, _services.Authorizer);
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
-        await _lifecycle.StartAsync(_runtime.Loops).WaitAsync(stop);
+        await _lifecycle.StartAsync(_runtime.Loops, fail).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
         if (!settings.Quorum.IsAlone)
             _ = _runtime.Loops.RunAsync("isolation check", _isolation.RunAsync);

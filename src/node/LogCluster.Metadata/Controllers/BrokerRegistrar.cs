@@ -20,7 +20,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
     public MetadataDecision<BrokerRegistrationResponse> Decide(BrokerRegistrationRequest request, long recordOffset)
     {
         if (FaultOf(request) is { } fault)
-            return new(new BrokerRegistrationResponse { ErrorCode = fault }, []);
+            return Reject(request, fault);
         var broker = new NodeId(request.BrokerId);
         var existing = _image.Brokers.GetValueOrDefault(broker);
         if (existing?.IncarnationId == request.IncarnationId)
@@ -37,6 +37,14 @@ internal sealed class BrokerRegistrar(ControllerState state)
 
     private static MetadataDecision<BrokerRegistrationResponse> Accept(RegisterBrokerRecord record, List<IMetadataRecord> others) =>
         new(new BrokerRegistrationResponse { BrokerEpoch = record.BrokerEpoch }, [record, .. others]);
+
+    private MetadataDecision<BrokerRegistrationResponse> Reject(BrokerRegistrationRequest request, ErrorCode error)
+    {
+        var response = new BrokerRegistrationResponse { ErrorCode = error };
+        if (error == ErrorCode.DuplicateBrokerRegistration)
+            (response.HeartbeatAgeMs, response.SessionTimeoutMs) = state.Sessions.Describe(new(request.BrokerId));
+        return new(response, []);
+    }
 
     private ErrorCode? FaultOf(BrokerRegistrationRequest request)
     {

@@ -76,7 +76,12 @@ internal sealed class BrokerSessions
     public BrokerSession Open(NodeId broker, long epoch, bool isHeard)
     {
         Close(broker);
-        var session = new BrokerSession(broker, epoch) { IsHeard = isHeard, LastContactMs = Timers.ElapsedMs };
+        var session = new BrokerSession(broker, epoch)
+        {
+            IsHeard = isHeard,
+            LastContactMs = Timers.ElapsedMs,
+            LastHeartbeatMs = Timers.ElapsedMs,
+        };
         _sessions[broker] = session;
         ArmExpiry(session);
         return session;
@@ -96,6 +101,7 @@ internal sealed class BrokerSessions
         var session = Find(broker.Id) is { } found && found.Epoch == broker.Epoch ? found : Open(broker.Id, broker.Epoch, isHeard: true);
         (session.IsHeard, session.WasExtended, session.LastContactMs) = (true, false, Timers.ElapsedMs);
         session.MetadataOffset = metadataOffset;
+        session.LastHeartbeatMs = Timers.ElapsedMs;
         session.Grace?.Cancel();
         session.Grace = null;
         if (!session.IsBeingFenced)
@@ -122,6 +128,10 @@ internal sealed class BrokerSessions
     public bool IsLive(NodeId broker) =>
         Find(broker) is { IsHeard: true, IsBeingFenced: false, Grace: null } session
         && session.LastContactMs + _timeoutMs >= Timers.ElapsedMs;
+
+    /// <summary>Returns the time since the last heartbeat of a broker that <see cref="IsLive"/>, and the session timeout.</summary>
+    public (long HeartbeatAgeMs, long TimeoutMs) Describe(NodeId broker) =>
+        (Timers.ElapsedMs - _sessions[broker].LastHeartbeatMs, _timeoutMs);
 
     /// <summary>The lowest offset that all of these brokers have applied; the maximum when there are none.</summary>
     public long LowestMetadataOffset(IEnumerable<NodeId> brokers) =>
@@ -206,6 +216,9 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
 
     /// <summary>The time of the last heartbeat, on the clock of <see cref="HostTimers.ElapsedMs"/>.</summary>
     public long LastContactMs { get; set; }
+
+    /// <summary>The same, but not advanced when a paused controller extends the session.</summary>
+    public long LastHeartbeatMs { get; set; }
 
     /// <summary>The last offset of the metadata log that the broker has applied.</summary>
     public long MetadataOffset { get; set; } = NoOffset;

@@ -22,6 +22,7 @@ public sealed partial class BrokerLifecycle(
     LogDirectorySet directories,
     ControllerClient controller,
     FencingGate gate,
+    DuplicateNodeGuard duplicates,
     MetadataCache metadata,
     OffsetMonitor applied,
     RaftDriver raft,
@@ -85,9 +86,11 @@ public sealed partial class BrokerLifecycle(
     {
         try
         {
+            var sentMs = time.MonotonicMs();
             var response = await controller.RegisterBrokerAsync(
                 identity.Registration(directories.OnlineForPartitions.Select(directory => directory.Id))
             );
+            duplicates.OnResponse(response, sentMs, raft.LeaderEpoch);
             switch (response.ErrorCode)
             {
                 case ErrorCode.None:
@@ -112,11 +115,12 @@ public sealed partial class BrokerLifecycle(
     }
 
     /// <summary>Begins to send heartbeats. Completes when the controller has unfenced this broker and the metadata here says so.</summary>
-    public async Task StartAsync(BackgroundLoops loops)
+    /// <param name="fail">Terminates the node if another process has taken over its registration.</param>
+    public async Task StartAsync(BackgroundLoops loops, Action<Exception> fail)
     {
         // The controller soon takes a broken connection for a dead broker.
         controller.OnDisconnected(SendSoon);
-        _ = loops.RunAsync("heartbeats", RunAsync);
+        _ = loops.RunAsync("heartbeats", () => RunAsync(fail));
         await _unfenced.Task;
         while (true)
         {
@@ -131,12 +135,12 @@ public sealed partial class BrokerLifecycle(
         gate.Open();
     }
 
-    private async Task RunAsync()
+    private async Task RunAsync(Action<Exception> fail)
     {
         while (!_isEnded)
         {
             var (wakes, changes) = (_wakes.Version, raft.LeadershipChanges.Version);
-            var isAnswered = await SendHeartbeatAsync();
+            var isAnswered = await SendHeartbeatAsync(fail);
             if (!_isEnded)
                 await PauseAsync(wakes, changes, isAnswered);
         }
@@ -153,7 +157,7 @@ public sealed partial class BrokerLifecycle(
         await _wakes.WaitAsync(wakes, interval);
     }
 
-    private async Task<bool> SendHeartbeatAsync()
+    private async Task<bool> SendHeartbeatAsync(Action<Exception> fail)
     {
         try
         {
@@ -179,6 +183,12 @@ public sealed partial class BrokerLifecycle(
         catch (LeaderUnavailableException)
         {
             gate.OnControllerGone();
+            return false;
+        }
+        catch (InvalidDataException refusal)
+        {
+            _isEnded = true;
+            fail(refusal);
             return false;
         }
     }
