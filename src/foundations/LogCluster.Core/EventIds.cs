@@ -44,6 +44,8 @@ public static class EventIds
     public const int SchemaRecordsSkipped = 1052;
     public const int SchemaRejected = 1053;
     public const int SchemaLevelMissing = 1054;
+    public const int DeletionSuspended = 1060;
+    public const int DeletionResumed = 1061;
 
     // 2000: controller. The active controller logs what concerns the whole cluster.
     public const int ControllerElected = 2001;

@@ -34,6 +34,7 @@ internal sealed class BrokerService : IDisposable
     private readonly MetadataQuorum _quorum;
     private readonly BrokerLifecycle _lifecycle;
     private readonly IsolationCheck _isolation;
+    private readonly ClockMonitor _clock;
     private readonly ConnectionServer _server;
     private readonly LeaderRouter _lagRouter;
     private readonly GroupSampler _sampler;
@@ -73,13 +74,15 @@ internal sealed class BrokerService : IDisposable
             runtime.Logging.Of(LogArea.Node)
         );
         _isolation = new(_self, services.Gate, config.BrokerSessionTimeout, replicas.Replication, runtime);
+        _clock = new(_self, quorum, replicas.Replication, runtime);
+        runtime.Clock.IsAlone = _clock.IsAlone;
         var stranded = new StrandedClients(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network));
         var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
             WaitingBudget = runtime.Budgets.Waiting,
             Stranded = stranded,
-            Rpc = RpcHandlers.ForBroker(replicas, services, new(quorum, runtime), stranded),
+            Rpc = RpcHandlers.ForBroker(replicas, services, new(quorum, runtime), stranded, _clock),
         };
         _server = services.Listeners.Open(apis.WithGateway(table, _metrics?.Gateway), runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
@@ -134,6 +137,9 @@ internal sealed class BrokerService : IDisposable
         if (settings.AmqpListeners.Count > 0)
             _replicas.Amqp.RequireEnforcement(_config);
         _replicas.SetStraysAside();
+        // No other node can join a controller without a listener.
+        if (!settings.IsController || settings.ControllerListeners.Count > 0)
+            _ = _runtime.Loops.RunAsync("clock monitor", _clock.RunAsync);
         _server.Limits = _server.Limits with
         {
             ReservedMax = limits.ConnectionsShare,
@@ -150,6 +156,7 @@ internal sealed class BrokerService : IDisposable
         );
         _metrics?.Observe(Groups, _config.MetricsGroupsMax);
         _metrics?.Observe(_replicas.Transactions.Coordinator);
+        _metrics?.Observe(_clock);
         _metrics?.Observe(_replicas.Partitions, _server, [.. _runtime.Budgets.All, _runtime.Budgets.Bodies.Idle]);
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = _config.ControllerSocketTimeout;
@@ -230,6 +237,7 @@ internal sealed class BrokerService : IDisposable
     {
         _lifecycle.Dispose();
         _isolation.Dispose();
+        _clock.Dispose();
         _replicas.Transactions.ProducerIds.StopPrefetching();
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();

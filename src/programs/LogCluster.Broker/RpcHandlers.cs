@@ -4,6 +4,7 @@ using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Coordination;
 using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
@@ -13,10 +14,17 @@ namespace LogCluster.Broker;
 /// <summary>Registers the handlers of the internal calls for each kind of listener.</summary>
 internal static class RpcHandlers
 {
-    public static RpcTable ForBroker(NodeReplicas replicas, NodeServices services, ControllerSoftware controllers, StrandedClients stranded)
+    public static RpcTable ForBroker(
+        NodeReplicas replicas,
+        NodeServices services,
+        ControllerSoftware controllers,
+        StrandedClients stranded,
+        ClockMonitor clock
+    )
     {
         var table = new RpcTable(services.Authorizer);
         table.Add(RpcCalls.DescribeTraffic, request => services.Traffic.Since(request.SinceMs));
+        table.Add(RpcCalls.DescribeClock, _ => clock.Describe());
         table.Add(RpcCalls.ListStrandedClients, _ => new() { Clients = stranded.List() });
         table.Add(RpcCalls.DescribeControllers, async (request, _) =>
             new ControllerSoftwareList { Controllers = await controllers.AskAsync(request.NodeIds) }

@@ -90,15 +90,23 @@ public sealed class NodeSoftwareTests
         await cluster.Delay(TimeSpan.FromSeconds(1));
     }
 
-    /// <summary>Notes the requests of the first connection, and responds to each as Kafka does to ApiVersions.</summary>
     private static async Task ServeAsync(IFrameListener listener, List<ApiKey> requests)
     {
-        using var channel = (await listener.AcceptAsync())!;
+        while (await listener.AcceptAsync() is { } channel)
+            _ = ServeAsync(channel, requests);
+    }
+
+    /// <summary>Notes the requests, except clock comparisons, and responds to each as Kafka does to ApiVersions.</summary>
+    private static async Task ServeAsync(IFrameChannel accepted, List<ApiKey> requests)
+    {
+        using var channel = accepted;
         while (await channel.ReceiveAsync() is { } frame)
         {
             var reader = new WireReader(frame.Memory);
             var header = RequestHeader.Read(ref reader);
             frame.Dispose();
+            if (header.ClientId == "clock-1")
+                return;
             requests.Add((ApiKey)header.RequestApiKey);
             var writer = Frame.Begin();
             ResponseHeader.Write(writer, ApiKey.ApiVersions, NodeSoftware.RequestVersion, header.CorrelationId);

@@ -99,7 +99,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     private static long FirstRetainedOffsetOf(Partition partition, ExchangeServices services)
     {
         var endOffset = partition.RemovableEndOffset;
-        var offset = partition.Log.Retention.FirstRetainedOffset(endOffset, services.Runtime.WallClockMs);
+        var offset = partition.Log.Retention.FirstRetainedOffset(endOffset, services.Runtime.Clock.RetentionMs);
         return EndsEarly(partition, services) ? Math.Max(offset, Math.Min(partition.Log.View.ActiveBaseOffset, endOffset)) : offset;
     }
 

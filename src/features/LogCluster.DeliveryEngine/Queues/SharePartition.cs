@@ -470,7 +470,7 @@ public sealed class SharePartition : IOffsetWaiter
     {
         long sleepMsMax = window.Members.HeldCount > 0 ? window.Settings.StallMs : TickMs;
         if (IsResting(window) && !_feeder.HasWork(window, FillRequest.Head))
-            sleepMsMax = Math.Clamp(window.NextExpiryMs - _services.Runtime.WallClockMs, TickMs, SleepMsMax);
+            sleepMsMax = Math.Clamp(window.NextExpiryMs - _services.Runtime.Clock.TtlMs, TickMs, SleepMsMax);
         var sleepMs = Math.Clamp(window.NextDueMs - MonotonicMs, 1, sleepMsMax);
         _loopDueMs = MonotonicMs + sleepMs;
         return TimeSpan.FromMilliseconds(sleepMs);
@@ -495,7 +495,7 @@ public sealed class SharePartition : IOffsetWaiter
         if (monotonicMs - _loopDueMs > window.Settings.StallMs)
             window.Members.Excuse(memberId: null);
         var before = TimersOf(window);
-        window.Advance(monotonicMs, _services.Runtime.WallClockMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
+        window.Advance(monotonicMs, _services.Runtime.Clock.TtlMs, (Source.Log.LogStartOffset, Log.EndFor(window.Settings.Scan)));
         // The loop may be about to sleep, and would miss the end of a lock or a backoff.
         if (before != TimersOf(window))
             Wake();

@@ -507,7 +507,7 @@ internal sealed class QueueLeader
         }
 
         return window.NextExpiryMs is not long.MaxValue and var expiryMs
-            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.WallClockMs, ExpirySleepMsMax))
+            ? Math.Min(dueMs, monotonicMs + Math.Min(expiryMs - _node.Runtime.Clock.TtlMs, ExpirySleepMsMax))
             : dueMs;
     }
 

@@ -85,7 +85,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
     {
         if (_topology.Version != _topologyVersion)
             FollowOptions();
-        _window.Advance(_node.MonotonicMs, _node.Runtime.WallClockMs, (0, EndOffset));
+        _window.Advance(_node.MonotonicMs, _node.Runtime.Clock.TtlMs, (0, EndOffset));
         var result = commands(_window);
         Charge();
         return result;
@@ -251,7 +251,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private bool TryAppend(AmqpMessage message)
     {
-        var facts = ((MessageFormat)_declaration.Format).FactsOf(message.Properties, _node.Runtime.WallClockMs);
+        var facts = ((MessageFormat)_declaration.Format).FactsOf(message.Properties, _node.Runtime.Clock.TtlMs);
         facts = facts with
         {
             BodyBytes = message.Body.Length,

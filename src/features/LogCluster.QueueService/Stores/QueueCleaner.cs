@@ -117,11 +117,11 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
             return;
         IFinishedRecords finished = new FinishedRecords(summary, queue.Options.Declaration.Format);
         finished = node.Failpoints.RemovesOnlyFinished ? finished : new AllKnownRecords(finished);
-        var wallClockMs = node.Runtime.WallClockMs;
+        var wallClockMs = node.Runtime.Clock.TtlMs;
         var limits = new FinishedLimits(
             partition.RemovableEndOffset,
             wallClockMs,
-            KeptAfterMs: wallClockMs - keepMs,
+            KeptAfterMs: node.Runtime.Clock.RetentionMs - keepMs,
             () => IsShortOfSpace(partition),
             () => RoomBytesOf(partition)
         )
@@ -162,7 +162,7 @@ internal sealed class QueueCleaner(TopologyCache topology, AmqpContext node)
         var directory = node.Partitions.Directories.Of(partition.Log);
         if (!directory.IsShortOfSpace)
             return false;
-        if (partition.DeleteOldSegments(node.Runtime.WallClockMs) > 0)
+        if (partition.DeleteOldSegments(node.Runtime.Clock.RetentionMs) > 0)
             partition.SignalChange();
         partition.Log.Retention.PurgeDeleted(long.MaxValue);
         return directory.IsShortOfSpace;

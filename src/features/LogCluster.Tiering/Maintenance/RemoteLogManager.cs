@@ -202,7 +202,7 @@ public sealed class RemoteLogManager(
         try
         {
             await log.Remote.RefreshAsync();
-            log.Run(epoch, runtime.WallClockMs, AbandonedBeforeMs, IsShortOfSpace(replica), isRegular);
+            log.Run(epoch, runtime.Clock.RetentionMs, AbandonedBeforeMs, IsShortOfSpace(replica), isRegular);
             foreach (var slot in finished)
                 slot.HasFinished = false;
             if (log.LossCheck.IsCompleted && (log.Remote.Lost.HasSuspect || (isRegular && log.Remote.Lost.EndOffset > 0)))

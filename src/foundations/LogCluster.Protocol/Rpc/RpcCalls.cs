@@ -36,6 +36,9 @@ public static class RpcCalls
         new(RpcId.DescribeControllers, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, StrandedClientList> ListStrandedClients { get; } =
         new(RpcId.ListStrandedClients, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, ClockReport> DescribeClock { get; } =
+        new(RpcId.DescribeClock, DescribeCluster, SmallBytes, 5, Idempotent);
+
     public static RpcCall<DescribeExchangeRequest, DescribeExchangeResponse> DescribeExchange { get; } =
         new(RpcId.DescribeExchange, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
     public static RpcCall<EmptyMessage, MetadataExtensions> DescribeMetadataExtensions { get; } =

@@ -74,6 +74,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
                     later,
                     (groupId, step) =>
                     {
+                        if (!step.Context.TrustsClock(step.WallClockMs))
+                            return;
                         _table.Resets.Expire(groupId, step);
                         if (_table.Find(groupId) is { } entry)
                             OffsetExpiry.Sweep(entry, _table.Pending, step);

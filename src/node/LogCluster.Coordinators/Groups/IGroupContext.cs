@@ -17,6 +17,9 @@ public interface IGroupContext : ICoordinatorContext
     /// <summary>The budget for the groups of all shards, with a spare one; see <see cref="GroupCharges"/>. Null for no limit.</summary>
     MemoryBudget? Memory => null;
 
+    /// <summary>Whether offsets may expire by this wall clock time; false while the clocks of other nodes disagree.</summary>
+    bool TrustsClock(long wallClockMs) => true;
+
     /// <summary>That budget has refused a request.</summary>
     void OnMemoryShort(string groupId) { }
 

@@ -28,6 +28,7 @@ public static class NodeClientIds
         "schema-calls-",
         "gateway-probe-",
         "isolation-",
+        "clock-",
         "stop check-",
     ];
 

@@ -105,7 +105,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
                     .ToList()
             )
                 _failed.Remove(over);
-            if (_busy.Count >= live.Current.LogCleanerThreads)
+            if (_busy.Count >= live.Current.LogCleanerThreads || !runtime.Clock.Trusts(wallClockMs))
                 return null;
             if (TakeDue(wallClockMs) is { } next)
                 return next;
@@ -197,12 +197,15 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
 
     private async Task CompactAsync(Partition partition, CompactionRange range)
     {
+        var wallClockMs = runtime.WallClockMs;
+        if (!runtime.Clock.Trusts(wallClockMs))
+            return;
         var startedAt = runtime.Time.GetTimestamp();
         var config = live.Current;
         var keysBytesMax =
             Math.Min(config.LogCleanerDedupeBufferSize, runtime.Budgets.CompactionBytesMax) / Math.Max(1, config.LogCleanerThreads);
         var seeds = ((ulong)runtime.Random.NextInt64(), (ulong)runtime.Random.NextInt64());
-        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, runtime.WallClockMs)
+        var compaction = new LogCompaction(partition.Log, range, seeds, keysBytesMax, wallClockMs)
         {
             Damaged = partition.Faults.ReportDamage,
             RetainedFromOffset = partition.FindRetainedFromOffset,

@@ -29,6 +29,7 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly LogDirectorySet _directories;
     private readonly RemovalReports _removals;
     private readonly TimeProvider _time;
+    private readonly ClusterClock _clock;
     private readonly NodeFailures _failures;
     private readonly ILogger _logger;
     private readonly TimeSpan _initialDelay;
@@ -63,6 +64,7 @@ public sealed partial class LogMaintenance : IDisposable
         _removals = removals;
         _directories = directories;
         _time = runtime.Time;
+        _clock = runtime.Clock;
         _failures = runtime.Failures;
         _logger = runtime.Logging.Of(LogArea.Storage);
         _initialDelay = config.LogInitialTaskDelay;
@@ -147,7 +149,7 @@ public sealed partial class LogMaintenance : IDisposable
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
         if (!_byPartition.TryGetValue(partition, out var maintenance))
-            _byPartition[partition] = maintenance = new PartitionMaintenance(partition, _retentionRounds, monotonicMs);
+            _byPartition[partition] = maintenance = new PartitionMaintenance(partition, _clock, _retentionRounds, monotonicMs);
         _queue.Remove(maintenance);
         Enqueue(maintenance, monotonicMs);
     }
@@ -210,7 +212,7 @@ public sealed partial class LogMaintenance : IDisposable
             Try(partition.TopicPartition.ToString(), () =>
             {
                 if (!partition.Log.IsFailed)
-                    partition.DeleteOldSegments(_time.WallClockMs(), isShortOfSpace: true);
+                    partition.DeleteOldSegments(_clock.RetentionMs, isShortOfSpace: true);
                 partition.Log.Retention.PurgeDeleted(long.MaxValue);
             });
             _removals.Report(partition);

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Storage;
 
@@ -8,13 +9,16 @@ namespace LogCluster.Node.Partitions;
 /// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the
 /// maintenance loop.
 /// </summary>
-internal sealed class PartitionMaintenance(Partition partition, RetentionRounds retentionRounds, long monotonicMs)
+internal sealed class PartitionMaintenance(Partition partition, ClusterClock clock, RetentionRounds retentionRounds, long monotonicMs)
 {
     /// <summary>The shortest time between two flushes by age.</summary>
     private const long FlushIntervalMs = 1_000;
 
     /// <summary>The time between attempts to delete files that somebody still reads.</summary>
     private const long UnlinkIntervalMs = 5_000;
+
+    /// <summary>The time between retention attempts while the clock is not trusted. They enforce only sizes and trims.</summary>
+    private const long SuspendedIntervalMs = 1_000;
 
     private const long ProducersIntervalMs = 600_000;
 
@@ -41,20 +45,22 @@ internal sealed class PartitionMaintenance(Partition partition, RetentionRounds 
         var log = partition.Log;
         var due = log.NextMaintenance(monotonicMs);
         var deleted = 0;
+        var retentionMs = clock.RetentionMs;
+        var isSuspended = retentionMs == 0;
         if (due.RetentionMs <= wallClockMs && _retentionFromMs <= monotonicMs)
         {
-            _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs + 1);
-            deleted = partition.DeleteOldSegments(wallClockMs);
+            _retentionFromMs = isSuspended ? monotonicMs + SuspendedIntervalMs : retentionRounds.AtOrAfter(monotonicMs + 1);
+            deleted = partition.DeleteOldSegments(retentionMs);
         }
 
         if (due.FlushMs <= monotonicMs)
             log.FlushIfDue(monotonicMs);
         if (due.UnlinkMs <= monotonicMs)
             log.Retention.PurgeDeleted(monotonicMs);
-        if (due.HasProducers && _producersFromMs <= monotonicMs)
+        if (!isSuspended && due.HasProducers && _producersFromMs <= monotonicMs)
         {
             _producersFromMs = monotonicMs + ProducersIntervalMs;
-            log.RemoveExpiredProducers(wallClockMs);
+            log.RemoveExpiredProducers(retentionMs);
         }
 
         dueMs = Next(log.NextMaintenance(monotonicMs), monotonicMs, wallClockMs);

@@ -27,6 +27,9 @@ public sealed record NodeRuntime(
 
     public required LimitRefusals Limits { get; init; }
 
+    /// <summary>The time for decisions that delete records or offsets.</summary>
+    public ClusterClock Clock { get; } = new(Time);
+
     /// <summary>Opens connections to the listener between brokers.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
 

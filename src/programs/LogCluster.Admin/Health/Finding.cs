@@ -92,6 +92,8 @@ public abstract record Finding
     /// <summary>A client keeps asking for metadata, and never comes to the address in it. It may only be a monitor.</summary>
     public sealed record ClientStranded(string Host, string Listener, string GivenAddress, bool UsesGateway) : Finding;
 
+    public sealed record ClockUntrusted(NodeId Broker, string Reason) : Finding;
+
     public sealed record BrokerOutOfService(BrokerState Broker) : Finding;
 
     public sealed record UnreachableFromHere(BrokerInfo Broker) : Finding;

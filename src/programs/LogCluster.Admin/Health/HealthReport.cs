@@ -55,6 +55,7 @@ public static class HealthReport
             await CheckAsync("groups", () => GroupChecks.RunAsync(admin, cancellation)),
             .. new[]
             {
+                await CheckAsync("clocks", () => NodeChecks.ClocksAsync(admin.Cluster)),
                 await CheckAsync("moves", () => PartitionChecks.MovesAsync(admin)),
                 await CheckAsync("exchanges", () => ExchangeChecks.RunAsync(admin)),
                 await CheckAsync("routing", async () =>

@@ -129,6 +129,20 @@ public static class NodeChecks
         }
     }
 
+    /// <summary>Finds the brokers that have suspended deletion because of their clock. Kafka and 0.11.0 brokers never do.</summary>
+    public static async Task<(Finding? Summary, List<Finding> Problems)> ClocksAsync(Cluster cluster)
+    {
+        var brokers = (await cluster.DescribeAsync([])).Brokers.Keys.Except(await cluster.FindSilentAsync());
+        var problems = await Task.WhenAll(brokers.Select(id => CheckClockAsync(cluster, new(id))));
+        return (null, [.. problems.OfType<Finding>()]);
+    }
+
+    private static async Task<Finding?> CheckClockAsync(Cluster cluster, NodeId broker)
+    {
+        var result = await (await cluster.ConnectAsync(broker)).Rpc.CallAsync(RpcCalls.DescribeClock, new());
+        return result.Response?.Problem is { } problem ? new Finding.ClockUntrusted(broker, problem) : null;
+    }
+
     public static async Task<(Finding? Summary, List<Finding> Problems)> DisksAsync(AdminClient admin, double percentMax)
     {
         var directories = await admin.Directories.DescribeAsync();

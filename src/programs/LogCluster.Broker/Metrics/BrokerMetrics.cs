@@ -7,6 +7,7 @@ using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Gateway;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
+using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Quotas;
@@ -127,6 +128,14 @@ public sealed class BrokerMetrics
                 },
             null,
             "1 while replication exceeds its configured rate, and throttled replicas wait."
+        );
+
+    internal void Observe(ClockMonitor clock) =>
+        _meter.CreateObservableGauge(
+            "logcluster.clock.untrusted",
+            () => clock.Problem is null ? 0 : 1,
+            null,
+            "1 while this broker suspends deletion by time, because other nodes do not confirm its clock."
         );
 
     internal void Observe(LogCleaner cleaner) =>

@@ -38,6 +38,8 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
 
     public MemoryBudget Memory => _node.Runtime.Budgets.Groups;
 
+    public bool TrustsClock(long wallClockMs) => _node.Runtime.Clock.Trusts(wallClockMs);
+
     public void OnMemoryShort(string groupId) => _node.Runtime.Limits.ReportGroupMemory(groupId);
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)

@@ -1,0 +1,183 @@
+using LogCluster.Core;
+using LogCluster.Core.Waiting;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
+using LogCluster.Node.Logging;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
+using Microsoft.Extensions.Logging;
+
+namespace LogCluster.Node.Coordination;
+
+/// <summary>
+/// Compares this broker's wall clock with other nodes for the <see cref="ClusterClock"/>: periodically, and whenever the clock is not
+/// trusted. It queries a few brokers, and the active controller if they are too few to break a tie. Started and disposed once; thread-safe.
+/// </summary>
+public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, NodeReplication replication, NodeRuntime runtime) : IDisposable
+{
+    /// <summary>Five clocks outvote two wrong ones, and the cost does not grow with the cluster.</summary>
+    private const int PeersMax = 4;
+
+    /// <summary>Only drift requires periodic comparisons, because a step is detected locally.</summary>
+    private const long ComparisonIntervalMs = 300_000;
+
+    /// <summary>Missing responses are reported only after this time, because the nodes of a cluster start one after another.</summary>
+    private const long SilenceMsMax = 60_000;
+
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Timeout = RpcCalls.DescribeClock.Timeout;
+
+    private readonly LeaderRouter _router = new(self, "clock", Timeout, replication, runtime);
+    private readonly ControllerClient _controller = quorum.OpenClient("clock", Timeout, TimeSpan.Zero, waitsUntilApplied: false);
+    private readonly ILogger _logger = runtime.Logging.Of(LogArea.Node);
+    private readonly AsyncSignal _stop = new(runtime.Time);
+    private volatile PeerSearch? _search;
+    private volatile string? _problem;
+
+    /// <summary>Why deletion is suspended, as a clause; null if it is not, or only for a moment.</summary>
+    public string? Problem => Clock.IsTrusted ? null : _problem;
+
+    private ClusterClock Clock => runtime.Clock;
+
+    private long MonotonicMs => runtime.Time.MonotonicMs();
+
+    /// <summary>Whether this node is the active controller, and no other broker runs or has replicas.</summary>
+    public bool IsAlone()
+    {
+        var image = replication.Image;
+        if (_search is not { } search || search.ImageOffset != image.NextOffset)
+            _search = search = new(image.NextOffset, HasPeers(image));
+        return !search.HasPeers && quorum.Raft.IsLeader;
+    }
+
+    private bool HasPeers(MetadataImage image) =>
+        image.Brokers.Values.Any(broker =>
+            broker.Id != self
+            && (
+                !broker.IsFenced
+                || image.Topics.Values.SelectMany(topic => topic.Partitions.Values).Any(one => one.Replicas.Contains(broker.Id))
+            )
+        );
+
+    /// <summary>Serves <see cref="RpcCalls.DescribeClock"/>.</summary>
+    public ClockReport Describe() => new() { WallClockMs = runtime.WallClockMs, Problem = Problem };
+
+    /// <summary>Runs until the monitor is disposed.</summary>
+    public async Task RunAsync()
+    {
+        var (comparedMs, trustedMs) = (MonotonicMs, MonotonicMs);
+        do
+        {
+            List<long> offsets = [];
+            if (!Clock.IsTrusted || MonotonicMs - comparedMs >= ComparisonIntervalMs)
+            {
+                offsets = await CompareAsync();
+                comparedMs = MonotonicMs;
+            }
+
+            if (Clock.IsTrusted)
+            {
+                trustedMs = MonotonicMs;
+                Report(null);
+            }
+            else if (offsets.Count > 0 || MonotonicMs - trustedMs >= SilenceMsMax)
+            {
+                Report(Explain(offsets));
+            }
+        } while (await _stop.DelayAsync(CheckInterval) != WaitOutcome.Closed);
+    }
+
+    /// <summary>Updates the clock, and returns the offsets of the nodes that reported their time.</summary>
+    private async Task<List<long>> CompareAsync()
+    {
+        var peers = replication.Image.Brokers.Values.Where(broker => broker.Id != self && !broker.IsFenced);
+        var nearest = peers.Select(broker => broker.Id).OrderBy(id => id.Value < self.Value).Take(PeersMax);
+        var samples = (await nearest.Select(QueryBrokerAsync).InOrderAsync()).OfType<Sample>().ToList();
+        var timed = samples.FindAll(sample => sample.OffsetMs is not null);
+        if (timed.Count < 2 && await QueryControllerAsync() is { } controller && controller.Node != self)
+            timed.Add(controller);
+        var offsets = timed.DistinctBy(sample => sample.Node).Select(sample => sample.OffsetMs!.Value).ToList();
+        if (offsets.Count > 0)
+            Clock.Compare(offsets);
+        else if (samples.Count > 0 && quorum.Raft.IsLeader)
+            Clock.ConfirmAssumed();
+        return offsets;
+    }
+
+    private async Task<Sample?> QueryBrokerAsync(NodeId broker)
+    {
+        try
+        {
+            var result = await _router.RpcTo(broker).CallAsync(RpcCalls.DescribeClock, new());
+            return new(broker, result.Response?.WallClockMs - MonotonicMs);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>The quorum leader reports its current time as its own last fetch, in Kafka too (KIP-836).</summary>
+    private async Task<Sample?> QueryControllerAsync()
+    {
+        try
+        {
+            var described = await _controller.DescribeQuorumAsync();
+            return described.CurrentVoters.Find(voter => voter.ReplicaId == described.LeaderId) is { LastFetchTimestamp: >= 0 } leader
+                ? new(new(described.LeaderId), leader.LastFetchTimestamp - MonotonicMs)
+                : null;
+        }
+        catch (Exception e) when (e.IsControllerFault())
+        {
+            return null;
+        }
+    }
+
+    private string Explain(List<long> offsets)
+    {
+        if (offsets.Count == 0)
+            return "no other node has confirmed its clock";
+        var skewMs = offsets.Select(offset => runtime.WallClockMs - MonotonicMs - offset).MaxBy(Math.Abs);
+        var skew = new Duration(TimeSpan.FromMilliseconds(Math.Abs(skewMs)));
+        return $"its clock is {skew} {(skewMs > 0 ? "ahead of" : "behind")} other nodes";
+    }
+
+    private void Report(string? problem)
+    {
+        if (_problem is null && problem is not null)
+            LogDeletionSuspended(_logger, problem);
+        else if (_problem is not null && problem is null)
+            LogDeletionResumed(_logger);
+        _problem = problem;
+    }
+
+    public void Dispose()
+    {
+        _stop.Close();
+        _router.Dispose();
+        _controller.Dispose();
+    }
+
+    [LoggerMessage(
+        EventId = EventIds.DeletionSuspended,
+        Level = LogLevel.Warning,
+        Message = "This broker has suspended time-based retention, compaction and offset expiry, because {Reason}. "
+            + "Synchronize the clocks with NTP"
+    )]
+    private static partial void LogDeletionSuspended(ILogger logger, string reason);
+
+    [LoggerMessage(
+        EventId = EventIds.DeletionResumed,
+        Level = LogLevel.Information,
+        Message = "This broker's clock agrees with the cluster again, so retention, compaction and offset expiry have resumed"
+    )]
+    private static partial void LogDeletionResumed(ILogger logger);
+
+    /// <summary>The response of a node. Kafka and 0.11.0 brokers report no time.</summary>
+    private sealed record Sample(NodeId Node, long? OffsetMs);
+
+    /// <summary>The cached search of one metadata image, which may visit every partition.</summary>
+    private sealed record PeerSearch(long ImageOffset, bool HasPeers);
+}

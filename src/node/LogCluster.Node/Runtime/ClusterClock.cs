@@ -1,0 +1,66 @@
+using LogCluster.Core;
+
+namespace LogCluster.Node.Runtime;
+
+/// <summary>
+/// Supplies the time by which a node deletes data. Followers copy their leader's deletions, so one wrong clock could empty all replicas.
+/// Credentials, sessions and transactions must always expire, and do not use this class. Thread-safe.
+/// <para>
+/// The cluster's time is kept as an offset from the monotonic clock, so every read detects a step of the wall clock. The offset is
+/// <em>assumed</em> at startup, and <em>confirmed</em> once most of the compared nodes share it. The wall clock is trusted while it matches
+/// a confirmed offset, or while the node is alone.
+/// </para>
+/// </summary>
+public sealed class ClusterClock(TimeProvider time)
+{
+    /// <summary>Clocks that differ by less agree. It is small for a retention period, and tolerates machines without NTP.</summary>
+    private const long SkewMsMax = 300_000;
+
+    private volatile Estimate _estimate = new(time.WallClockMs() - time.MonotonicMs(), IsConfirmed: false);
+
+    /// <summary>Returns whether there is no other node to compare with or to harm. Set before the broker registers.</summary>
+    public Func<bool> IsAlone { get; set; } = () => false;
+
+    /// <summary>Whether retention, compaction and offset expiry may run now.</summary>
+    public bool IsTrusted => Trusts(time.WallClockMs());
+
+    /// <summary>The wall clock if it is trusted. Otherwise 0, a time at which nothing has expired.</summary>
+    public long RetentionMs => time.WallClockMs() is var wallClockMs && Trusts(wallClockMs) ? wallClockMs : 0;
+
+    /// <summary>
+    /// The time for message TTLs: the wall clock, or the cluster's time if the wall clock is ahead of it. Suspending TTLs would deliver
+    /// expired messages.
+    /// </summary>
+    public long TtlMs
+    {
+        get
+        {
+            var (wallClockMs, clusterMs) = (time.WallClockMs(), time.MonotonicMs() + _estimate.OffsetMs);
+            return wallClockMs - clusterMs <= SkewMsMax || IsAlone() ? wallClockMs : clusterMs;
+        }
+    }
+
+    /// <summary>Whether data may be deleted by a wall clock time that the caller has just read.</summary>
+    public bool Trusts(long wallClockMs) =>
+        (_estimate is { IsConfirmed: true } estimate && Agree(wallClockMs - time.MonotonicMs(), estimate.OffsetMs)) || IsAlone();
+
+    /// <summary>Adopts the time of the majority. In a tie, a confirmed offset stands, so only a stepped clock loses trust.</summary>
+    /// <param name="peerOffsetsMs">The wall clock of at least one other node, minus this node's monotonic clock.</param>
+    internal void Compare(IReadOnlyCollection<long> peerOffsetsMs)
+    {
+        Invariant.Check(peerOffsetsMs.Count > 0);
+        List<long> offsets = [time.WallClockMs() - time.MonotonicMs(), .. peerOffsetsMs];
+        var shared = offsets.FindIndex(offset => 2 * offsets.Count(other => Agree(offset, other)) > offsets.Count);
+        if (shared >= 0)
+            _estimate = new(offsets[shared], IsConfirmed: true);
+        else if (!_estimate.IsConfirmed)
+            _estimate = new(offsets.Min(), IsConfirmed: false);
+    }
+
+    /// <summary>Confirms the assumed offset, because the other nodes cannot report their time. Later steps are still detected.</summary>
+    internal void ConfirmAssumed() => _estimate = _estimate with { IsConfirmed = true };
+
+    private static bool Agree(long offsetMs, long otherMs) => Math.Abs(offsetMs - otherMs) <= SkewMsMax;
+
+    private sealed record Estimate(long OffsetMs, bool IsConfirmed);
+}

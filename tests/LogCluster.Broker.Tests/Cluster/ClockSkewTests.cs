@@ -1,0 +1,126 @@
+using LogCluster.Admin.Health;
+using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Effects;
+using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
+using LogCluster.Protocol;
+
+namespace LogCluster.Broker.Tests.Cluster;
+
+/// <summary>The wrong clock of one node deletes no replicated data.</summary>
+public sealed class ClockSkewTests
+{
+    private static readonly TimeSpan Month = TimeSpan.FromDays(30);
+
+    [Theory]
+    [InlineData(2, false)]
+    [InlineData(2, true)]
+    [InlineData(3, false)]
+    [InlineData(3, true)]
+    public void Records_and_offsets_expire_only_when_the_other_nodes_share_the_step(int nodeCount, bool restarts)
+    {
+        int[] nodes = [.. Enumerable.Range(1, nodeCount)];
+        using var trial = new Trial(nodes, [("offsets.retention.check.interval.ms", "500")]);
+        var cluster = trial.Cluster;
+        cluster.Run(1, async connection =>
+        {
+            var offsets = Requests.CreateTopic("__consumer_offsets", partitions: -1);
+            (offsets.Topics[0].ReplicationFactor, offsets.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1] }]);
+            await connection.CallAsync(offsets, Requests.CreateTopicsVersion);
+            await trial.WaitAsync(3);
+            await trial.PutAsync();
+            await connection.CallAsync(new OffsetCommitRequest { GroupId = "g", Topics = [new() { Name = "t", Partitions = [new()] }] }, 8);
+        });
+
+        trial.Machine.ClockSkew = Month;
+        if (restarts)
+            trial.Restart();
+        Check(isExpired: false);
+
+        Array.ForEach(nodes, id => cluster.Machine(id).ClockSkew = Month);
+        Check(isExpired: true);
+        Assert.Empty(cluster.Failures);
+
+        void Check(bool isExpired) => cluster.Run(1, async connection =>
+            {
+                await trial.WaitAsync(6);
+                Assert.Equal(isExpired ? 1 : 0, (await trial.FetchAsync(1)).LogStartOffset);
+                Assert.Equal(isExpired ? 0 : 1, (await connection.CommittedAsync("g")).Length);
+                using var admin = cluster.OpenAdmin(1);
+                var (_, problems) = await NodeChecks.ClocksAsync(admin.Cluster);
+                Assert.Equal(!isExpired, problems.Contains(new Finding.ClockUntrusted(new(1), "its clock is 720 h ahead of other nodes")));
+                // Two nodes that have both just started cannot tell which clock is wrong.
+                Assert.Equal(
+                    isExpired ? 0
+                        : restarts && nodeCount == 2 ? 2
+                        : 1,
+                    problems.Count
+                );
+            });
+    }
+
+    [Fact]
+    public void A_dedicated_controller_confirms_the_clock_of_its_only_broker()
+    {
+        using var cluster = new TestCluster(["controller", "broker"]);
+        foreach (var (id, logged) in new[] { (2, EventIds.DeletionSuspended), (1, EventIds.DeletionResumed) })
+        {
+            cluster.Machine(id).ClockSkew = Month;
+            cluster.World.RunFor(TimeSpan.FromSeconds(3));
+            Assert.Equal(logged, cluster.Log[^1].EventId);
+        }
+    }
+
+    [Fact]
+    public void Size_limits_still_apply()
+    {
+        using var trial = new Trial([1, 2], [], ("segment.bytes", "1048576"), ("retention.bytes", "1048576"));
+        trial.Machine.ClockSkew = Month;
+        trial.Cluster.Run(async () =>
+        {
+            for (var i = 0; i < 3; i++)
+                await trial.ProduceAsync(Batches.OfSize(600_000));
+            await trial.WaitAsync(5);
+            Assert.Equal(1, (await trial.FetchAsync(3)).LogStartOffset);
+        });
+    }
+
+    [Fact]
+    public void Compaction_keeps_its_minimum_lag()
+    {
+        using var trial = new Trial(
+            [1, 2],
+            [],
+            ("cleanup.policy", "compact"),
+            ("segment.bytes", "1048576"),
+            ("min.compaction.lag.ms", "3600000")
+        );
+        trial.Cluster.Run(async () =>
+        {
+            for (var i = 0; i < 3; i++)
+                await trial.PutAsync(600_000 + i);
+            for (var id = 1; id <= 2; id++)
+            {
+                trial.Cluster.Machine(id).ClockSkew = Month;
+                await trial.WaitAsync(6);
+                Assert.Equal(id == 1 ? 600_000 : 600_001, Batches.ValuesOf((await trial.FetchAsync(0)).Records)[0].Length);
+            }
+        });
+    }
+
+    [Fact]
+    public void Message_TTLs_follow_the_time_of_the_other_nodes()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareAsync("jobs", new() { ["x-message-ttl"] = 20_000 });
+            await channel.FillAsync("jobs", "a", "b");
+            cluster.Machine(cluster.Image.FindTopic("jobs-queue")!.Partitions[0].Leader.Value).ClockSkew = Month;
+            await cluster.Delay(TimeSpan.FromSeconds(10));
+            Assert.NotNull(await channel.GetAsync("jobs", noAck: true));
+            await cluster.Delay(TimeSpan.FromSeconds(15));
+            Assert.Null(await channel.GetAsync("jobs"));
+        });
+    }
+}
