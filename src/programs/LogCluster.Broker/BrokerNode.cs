@@ -331,6 +331,8 @@ public sealed class BrokerNode(
         if (settings.IsBroker)
         {
             _service = new BrokerService(runtime, identity, duplicates, config, replicas, quorum, services, apis, _metrics);
+            if (Probe.TrustsOwnClock)
+                runtime.Clock.IsAlone = () => true;
             await _service.StartAsync(settings, Limits, Installation, Fail, stop);
         }
 

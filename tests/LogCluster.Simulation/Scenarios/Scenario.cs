@@ -46,6 +46,7 @@ public sealed record Scenario(string Name, Func<int, string?, bool, SimulationRe
         new("outages", OutageScenario.Run, [.. OutageScenario.Bugs]),
         new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
         new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
+        new("clocks", ClockScenario.Run, [ClockScenario.Bug]),
         new("schemas", SchemaScenario.Run, [.. SchemaScenario.Bugs]),
         new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
     ];

@@ -69,6 +69,9 @@ internal sealed record NodeProbe
     /// <summary>Replaces the rules of tiered storage.</summary>
     public TieringFailpoints Tiering { get; init; } = TieringFailpoints.None;
 
+    /// <summary>Injects a bug: the node deletes by its wall clock, whatever the other nodes report.</summary>
+    public bool TrustsOwnClock { get; init; }
+
     /// <summary>Replaces the rules of backups.</summary>
     public BackupFailpoints Backup { get; init; } = BackupFailpoints.None;
 }
