@@ -10,7 +10,7 @@ using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Broker.Tests.Replication;
 
-/// <summary>Broker 4 misses a tombstone of a compacted topic on the brokers 2, 3 and 4 (decision 0041).</summary>
+/// <summary>Broker 4 misses a tombstone of a compacted topic on the brokers 2, 3 and 4 (decision 0040).</summary>
 public sealed class RefetchTests : IDisposable
 {
     private const string Deleted = "deleted=old";

@@ -132,7 +132,7 @@ public sealed class Partition
 
     /// <summary>
     /// Returns the offset from which compaction must retain tombstones and transaction markers, so that running copies can complete. A
-    /// follower that is offline or out of disk space retains nothing (decision 0041).
+    /// follower that is offline or out of disk space retains nothing (decision 0040).
     /// </summary>
     public long FindRetainedFromOffset()
     {

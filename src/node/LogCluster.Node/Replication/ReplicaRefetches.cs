@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Refetches the logs of followers that may have missed a tombstone or transaction marker (decision 0041). The ordinary fetcher fills a
+/// Refetches the logs of followers that may have missed a tombstone or transaction marker (decision 0040). The ordinary fetcher fills a
 /// replacement log, so replication throttles apply. The old log remains available for an unclean election. <see cref="Add"/> is
 /// thread-safe; the repair loop calls the other methods.
 /// <code>
