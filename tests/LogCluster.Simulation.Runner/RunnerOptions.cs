@@ -39,6 +39,7 @@ internal sealed record RunnerOptions(
         ("amqp-limits", 20),
         ("amqp-transactions", 40),
         ("cluster", 20),
+        ("clocks", 40),
         ("network", 20),
         ("gateway", 20),
         ("reassignments", 40),

@@ -9,6 +9,7 @@ internal abstract class Scenario
     public static IReadOnlyList<Scenario> All { get; } =
     [
         new Kills(),
+        new LongOutages(),
         new Pauses(),
         new Partitions(),
         new Disks(),
