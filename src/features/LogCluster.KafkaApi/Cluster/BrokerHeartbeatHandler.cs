@@ -18,11 +18,15 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFail
     /// <summary>The broker whose heartbeats a connection brings, and its epoch.</summary>
     private readonly ConcurrentDictionary<Connection, (NodeId Broker, long Epoch)> _brokers = new();
 
+    /// <summary>The connections whose heartbeat awaits its response, which may require a commit.</summary>
+    private readonly ConcurrentDictionary<Connection, NodeId> _waiting = new();
+
     protected override Admission Authorize(BrokerHeartbeatRequest request, RequestContext context) =>
         RequireNode(context, fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<BrokerHeartbeatResponse?> HandleAsync(BrokerHeartbeatRequest request, RequestContext context)
     {
+        _waiting[context.Connection] = new NodeId(request.BrokerId);
         try
         {
             var response = await controller.HeartbeatAsync(request);
@@ -33,6 +37,10 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFail
         catch (Exception e) when (e.IsControllerFault())
         {
             return new BrokerHeartbeatResponse { ErrorCode = ControllerFaults.Of(e).Code };
+        }
+        finally
+        {
+            _waiting.TryRemove(context.Connection, out _);
         }
     }
 
@@ -47,8 +55,7 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFail
     private async Task ReportWhenClosedAsync(Connection connection)
     {
         await connection.Closed;
-        // The broker may have opened another connection, because this one did not respond in time.
-        if (!_brokers.TryRemove(connection, out var broker) || _brokers.Values.Any(other => other.Broker == broker.Broker))
+        if (!_brokers.TryRemove(connection, out var broker) || HasReconnected(broker.Broker, connection))
             return;
         try
         {
@@ -59,4 +66,8 @@ public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFail
             // Another controller leads now, and will notice by itself.
         }
     }
+
+    /// <summary>Returns whether the broker has opened another connection, as it does when a heartbeat times out.</summary>
+    private bool HasReconnected(NodeId broker, Connection closed) =>
+        _waiting.Any(other => other.Value == broker && other.Key != closed) || _brokers.Values.Any(other => other.Broker == broker);
 }
