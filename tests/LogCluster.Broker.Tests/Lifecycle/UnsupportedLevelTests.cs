@@ -1,6 +1,10 @@
 using LogCluster.Broker.Tests.Support;
+using LogCluster.Core;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
+using LogCluster.Node.Controllers;
 using LogCluster.Node.Quorum;
+using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Simulation;
 using LogCluster.Storage.Disk;
 
@@ -46,6 +50,25 @@ public sealed class UnsupportedLevelTests
         var first = Task.WhenAny(cluster.Begin(1), cluster.Begin(2), cluster.Begin(3)).Unwrap();
         var failure = Assert.Throws<FeatureLevelException>(() => cluster.World.RunUntil(first, TimeSpan.FromSeconds(20), "The start"));
         Assert.Contains("logctl cluster finalize", failure.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>A broker opens, truncates and deletes its partition logs when it applies an image.</summary>
+    [Fact]
+    public void A_broker_applies_no_metadata_of_an_unfinalized_cluster()
+    {
+        var (self, incarnation) = (new NodeId(1), new Uuid(7));
+        var published = new List<short>();
+        var cache = new MetadataCache((self, incarnation), TimeProvider.System, (image, _) => published.Add(image.OwnLevel));
+        var registration = new RegisterBrokerRecord { BrokerId = self.Value, IncarnationId = incarnation };
+        IMetadataRecord[] records = [MetadataLogs.OwnLevel(1), registration, MetadataLogs.OwnLevel(2)];
+
+        foreach (var (offset, record) in records.Index())
+        {
+            cache.Apply(new(offset, 0, null, MetadataRecordCodec.Write(record)));
+            cache.OnApplied(offset + 1);
+        }
+
+        Assert.Equal([2], published);
     }
 
     [Fact]

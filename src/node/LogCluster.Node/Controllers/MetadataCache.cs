@@ -97,6 +97,9 @@ public sealed class MetadataCache(
                 && (!image.Brokers.TryGetValue(self.Id, out var registration) || registration.IncarnationId != self.IncarnationId)
             )
                 return;
+            // The feature guard is about to stop this broker, whose logs must stay unchanged.
+            if (broker is not null && FeatureLevels.FaultOf(image.AllLevels) is not null)
+                return;
             touched = [.. image.TopicNamesById.Keys];
         }
 
