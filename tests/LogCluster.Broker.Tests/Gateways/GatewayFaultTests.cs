@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Simulation.Clusters;
 using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
 
 namespace LogCluster.Broker.Tests.Gateways;
@@ -235,6 +236,31 @@ public sealed class GatewayFaultTests
 
                 Assert.Equal([0, 1], served.Order());
             }
+        );
+
+    [Fact]
+    public void A_group_is_described_while_another_coordinator_partition_is_offline() =>
+        Run(
+            async (cluster, client) =>
+            {
+                await client.CallAsync(new FindCoordinatorRequest { Key = "g" }, 1);
+                cluster.Kill(cluster.Bystander());
+                await cluster.PassAsync(5);
+                var join = new ConsumerGroupHeartbeatRequest
+                {
+                    GroupId = "g",
+                    MemberId = "m",
+                    RebalanceTimeoutMs = 60_000,
+                    SubscribedTopicNames = ["t"],
+                    TopicPartitions = [],
+                };
+                for (var i = 0; (await client.CallAsync(join, 1)).ErrorCode != ErrorCode.None; i++)
+                    join.GroupId = $"g{i}";
+
+                using var admin = cluster.OpenAdmin(cluster.ActiveController(), ClusterNodes.GatewayPort);
+                Assert.Equal("m", Assert.Single((await admin.Groups.DescribeAsync(join.GroupId)).Members).MemberId);
+            },
+            ("offsets.topic.replication.factor", "1")
         );
 
     [Fact]

@@ -193,16 +193,8 @@ internal sealed class TestCluster : IDisposable
         _client.Network.ConnectAsync(new PeerAddress($"node{id}", port), CancellationToken.None);
 
     /// <summary>Opens the admin library of logctl and the console on the client machine. The caller disposes it.</summary>
-    public Admin.AdminClient OpenAdmin(int id) =>
-        new(
-            new Admin.Connections.ClusterAccess(
-                _client.Network,
-                _client.Time,
-                "test",
-                [new($"node{id}", BrokerPort)],
-                TimeSpan.FromSeconds(30)
-            )
-        );
+    public Admin.AdminClient OpenAdmin(int id, int port = BrokerPort) =>
+        new(new Admin.Connections.ClusterAccess(_client.Network, _client.Time, "test", [new($"node{id}", port)], TimeSpan.FromSeconds(30)));
 
     public Task Delay(TimeSpan delay) => Task.Delay(delay, _client.Time);
 

@@ -124,7 +124,13 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
 
         var listed = notClassic.Count == 0 ? [] : await TryListAsync(coordinator, NodeId.None);
         if (listed is null)
-            return (ErrorCode.CoordinatorNotAvailable, found);
+        {
+            // A gateway cannot list groups while any offsets partition is offline.
+            foreach (var group in await ModernGroups.FindAsync(coordinator, [.. notClassic]))
+                found[group.Group] = group;
+            return (notClassic.All(found.ContainsKey) ? error : ErrorCode.CoordinatorNotAvailable, found);
+        }
+
         foreach (
             var ofType in listed
                 .Where(group => notClassic.Contains(group.Group))

@@ -8,6 +8,26 @@ internal static class ModernGroups
 {
     private const sbyte ClassicMemberType = 0;
 
+    /// <summary>Describes groups of unknown types by trying each type. Omits the groups that no request can describe.</summary>
+    public static async Task<List<GroupDescription>> FindAsync(BrokerConnection coordinator, List<string> names)
+    {
+        List<GroupDescription> found = [];
+        foreach (var type in new[] { "consumer", "share", "streams" })
+        {
+            try
+            {
+                var described = await DescribeAsync(coordinator, type, names);
+                found.AddRange(described.Where(one => one.Error == ErrorCode.None).Select(one => one.Group));
+            }
+            catch (AdminException)
+            {
+                // Older Kafka versions do not support every type.
+            }
+        }
+
+        return found;
+    }
+
     public static async Task<List<(ErrorCode Error, GroupDescription Group)>> DescribeAsync(
         BrokerConnection coordinator,
         string type,
