@@ -17,7 +17,7 @@ internal sealed record RunnerOptions(
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, "
-        + "amqp-limits, amqp-transactions, transactions, durability, outages, "
+        + "amqp-limits, amqp-transactions, transactions, durability, outages, clocks, "
         + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup or quorum";
 
     private const int DefaultSeedCount = 2_000;

@@ -169,6 +169,9 @@ internal sealed class ProducerClient(Workload workload, string name, bool isIdem
                 if (!_mustReset && _faultsBefore == (History.PowerLossCount, History.DiskFaultCount))
                     throw History.Fail($"{Name} got {answer.ErrorCode} for {partition}, but no records were lost");
                 break;
+            case ErrorCode.NotEnoughReplicas when _mustReset:
+                // The node defers a batch behind the one that it has just rejected.
+                break;
             default:
                 Workload.CheckError(answer.ErrorCode, partition.Topic, $"{Name}: produce to {partition}");
                 break;
