@@ -14,7 +14,7 @@ public static class Rotation
     /// <summary>Returns the cases of this run. Even a list that is shorter than the period contributes one case.</summary>
     public static IEnumerable<T> Select<T>(IReadOnlyList<T> cases) => Select(cases, Environment.GetEnvironmentVariable("ROTATION"));
 
-    /// <summary>Returns the cases for a counter value. Throws <see cref="FormatException"/> unless it is empty or a natural number.</summary>
+    /// <summary>Returns the cases for a counter value. Throws <see cref="FormatException"/> for an invalid counter.</summary>
     public static IEnumerable<T> Select<T>(IReadOnlyList<T> cases, string? counter)
     {
         if (string.IsNullOrEmpty(counter))
