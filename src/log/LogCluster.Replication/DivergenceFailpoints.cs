@@ -9,21 +9,17 @@ namespace LogCluster.Replication;
 /// </summary>
 internal abstract class DivergenceFailpoints
 {
-    /// <summary>
-    /// What a leader tells a replica: where the logs diverge, or null when the replica's log is a prefix of the leader's.
-    /// </summary>
-    /// <param name="leaderEnd">
-    /// Where the replica's last epoch ends in the leader's log, or the largest epoch below it that the leader has.
-    /// </param>
+    /// <summary>Returns the diverging epoch and its end offset, or null if the replica's log is a prefix of the leader's log.</summary>
+    /// <param name="leaderEnd">The end offset, in the leader's log, of the largest epoch up to the replica's last epoch.</param>
     /// <param name="replicaEnd">The end of the replica's log and the epoch of its last record.</param>
     public virtual OffsetAndEpoch? DivergenceOf(OffsetAndEpoch leaderEnd, OffsetAndEpoch replicaEnd) =>
         leaderEnd.Epoch == replicaEnd.Epoch && leaderEnd.Offset >= replicaEnd.Offset ? null : leaderEnd;
 
     /// <summary>
-    /// Where a replica truncates its log. It keeps what both logs have of the epoch that the leader named. A replica without that epoch
-    /// goes back to the end of the one before, and fetches again from there.
+    /// Returns the offset to which a replica truncates its log: the lower of the two end offsets of the diverging epoch. A replica that
+    /// lacks this epoch truncates to the end of its preceding epoch, and fetches again from there.
     /// </summary>
-    /// <param name="ownEnd">Where the epoch that the leader named ends in the replica's log, or the largest epoch below it.</param>
+    /// <param name="ownEnd">The end offset, in the replica's log, of the largest epoch up to the diverging epoch.</param>
     public virtual long TruncationOffset(OffsetAndEpoch ownEnd, OffsetAndEpoch diverging) =>
         ownEnd.Epoch == diverging.Epoch ? Math.Min(ownEnd.Offset, diverging.Offset) : ownEnd.Offset;
 }

@@ -14,14 +14,14 @@ public interface IReplicatedLog
 {
     TopicPartition TopicPartition { get; }
 
-    /// <summary>The epoch in force; appends are made under it.</summary>
+    /// <summary>The current leader epoch, which appended batches receive.</summary>
     LeaderEpoch LeaderEpoch { get; }
 
     /// <summary>True while this node may append.</summary>
     bool IsLeader { get; }
 
     /// <summary>
-    /// False while this node leads but too few replicas are in sync for an append. A hint only: the next append may still be refused.
+    /// False if this node is the leader but the ISR is too small for an append. This is only a hint: the next append may still be rejected.
     /// </summary>
     bool TakesAppends => true;
 
@@ -36,7 +36,9 @@ public interface IReplicatedLog
     /// <summary>The offset of the next record.</summary>
     long LogEndOffset { get; }
 
-    /// <summary>Everything below it is committed. It moves back only when an unclean election lost committed records.</summary>
+    /// <summary>
+    /// The offset below which all records are committed. It decreases only if an unclean election lost committed records.
+    /// </summary>
     OffsetMonitor HighWatermark { get; }
 
     /// <summary>The largest batch that fits into the log.</summary>
@@ -50,16 +52,16 @@ public interface IReplicatedLog
     long? TryAppend(Memory<byte> batch);
 
     /// <summary>
-    /// Reads whole batches from the one with <paramref name="offset"/> on: at least one, about <paramref name="bytesMax"/>. Null at the end
-    /// of the log, and below its start. The caller disposes the region. Throws <see cref="InvalidDataException"/> when the log is damaged,
-    /// and <see cref="IOException"/> when the disk fails.
+    /// Reads about <paramref name="bytesMax"/> of whole batches, and at least the batch that contains <paramref name="offset"/>. Returns
+    /// null at the log end offset and below the log start offset. The caller disposes the region. Throws <see cref="InvalidDataException"/>
+    /// if the log is corrupt, and <see cref="IOException"/> if the disk fails.
     /// </summary>
     IByteRegion? Read(long offset, int bytesMax);
 
-    /// <summary>Changes when compaction removes a tombstone or a transaction marker.</summary>
+    /// <summary>The log's compaction mark, which changes when compaction removes a tombstone or a transaction marker.</summary>
     CompactionMark Mark => CompactionMark.None;
 
-    /// <summary>Which parts of transactions the log accepts; null where there are no transactions.</summary>
+    /// <summary>Verifies transactional batches and markers before they are appended; null for a log without transactions.</summary>
     TransactionVerification? Transactions => null;
 
     /// <summary>Snapshots of the state at earlier offsets; null for a log without any.</summary>

@@ -1,14 +1,14 @@
 namespace LogCluster.Replication;
 
 /// <summary>
-/// How far another replica's log goes, learnt by the leader from the replica's fetches: a fetch from an offset says that the replica has
-/// everything below it. Both kinds of replication use it. Times are milliseconds of a clock that never goes back.
+/// Tracks a follower's progress on the leader, for both Raft and ISR replication. A fetch acknowledges all records below its offset. Times
+/// are milliseconds on the monotonic clock.
 /// </summary>
 internal class ReplicaProgress
 {
     public const long Unknown = -1;
 
-    /// <summary>A time that is longer ago than any limit, and far from overflow.</summary>
+    /// <summary>The time of an event that never happened: older than any timeout, but safe from overflow.</summary>
     public const long Never = long.MinValue / 2;
 
     private long _previousFetchMs = Never;
@@ -25,14 +25,13 @@ internal class ReplicaProgress
     public bool HasFetched => LastFetchMs != Never;
 
     /// <summary>
-    /// The replica is alive, but this request says nothing of its log: the log diverges, or the replica fetches a snapshot.
+    /// Records contact with the replica without updating its offset, because its log diverges or it is fetching a snapshot.
     /// </summary>
     public void OnContact(long monotonicMs) => LastFetchMs = monotonicMs;
 
     /// <summary>
-    /// Notes a fetch. The replica is caught up at this fetch if it asks for the end of the leader's log. It was caught up at its previous
-    /// fetch if it now asks for where the leader's log ended then. By this rule of Kafka's, a replica under a load that never pauses stays
-    /// in sync.
+    /// Records a fetch. The replica is caught up now if it fetches at the leader's log end offset. It was caught up at its previous fetch
+    /// if it has reached the log end offset of that time. As in Kafka, this keeps a replica in sync under continuous load.
     /// </summary>
     public void OnFetch(long offset, long leaderEndOffset, long monotonicMs)
     {

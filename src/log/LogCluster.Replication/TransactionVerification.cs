@@ -8,18 +8,19 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.Replication;
 
 /// <summary>
-/// Decides which parts of transactions a log accepts (KIP-890). Where the log does not know a transaction yet, its coordinator has to
-/// verify it first. A transaction that the coordinator does not know would never end, and read_committed consumers would wait behind it.
-/// Thread-safe, but a response only holds as long as the caller keeps others from appending.
+/// Decides which transactional batches and markers a log accepts (KIP-890). The coordinator must verify each transaction that is new to the
+/// log. A transaction unknown to the coordinator would hang and block read_committed consumers. Thread-safe, but a result is valid only
+/// while the caller prevents other appends.
 /// </summary>
 public sealed class TransactionVerification(PartitionLog log)
 {
     /// <summary>
-    /// The most first batches that are remembered, which is more than can be on their way. A producer that never returns leaves an entry.
+    /// The maximum number of expected retries to track, which exceeds the number that can be in flight. A producer that never retries leaks
+    /// its entry.
     /// </summary>
     private const int AwaitedMax = 1_000;
 
-    /// <summary>The first batches that were refused for the moment, by producer id.</summary>
+    /// <summary>The temporarily rejected first batch of each transaction, by producer id.</summary>
     private readonly ConcurrentDictionary<long, (short Epoch, int BaseSequence)> _awaited = new();
 
     /// <summary>
@@ -33,8 +34,8 @@ public sealed class TransactionVerification(PartitionLog log)
     }
 
     /// <summary>
-    /// The producer sends this first batch of a transaction again. A log without an earlier batch of the producer would take any sequence,
-    /// so later batches must not begin the transaction meanwhile.
+    /// Records that the producer will retry the first batch of a transaction. A log accepts any sequence from an unknown producer, so later
+    /// batches must be rejected until the retry arrives.
     /// </summary>
     public void ExpectRetry(long producerId, short producerEpoch, int baseSequence)
     {
@@ -46,11 +47,11 @@ public sealed class TransactionVerification(PartitionLog log)
     }
 
     /// <summary>
-    /// Whether the log accepts a part of this transaction. INVALID_PRODUCER_EPOCH after a newer transaction of the producer,
-    /// INVALID_TXN_STATE when the transaction is neither open nor verified, or ended after it was verified. OUT_OF_ORDER_SEQUENCE_NUMBER
-    /// while it has to begin with an earlier batch.
+    /// Checks whether a transactional batch may be appended. Returns INVALID_PRODUCER_EPOCH for a stale producer epoch, and
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER while an earlier batch is expected. Returns INVALID_TXN_STATE if the transaction is neither open nor
+    /// verified, or ended after verification.
     /// </summary>
-    /// <param name="baseSequence">0 for a part without sequences.</param>
+    /// <param name="baseSequence">0 for a batch without sequence numbers.</param>
     public ErrorCode Verify(long producerId, short producerEpoch, VerificationGuard? verified, int baseSequence = 0)
     {
         var known = log.FindProducer(producerId);
@@ -72,8 +73,8 @@ public sealed class TransactionVerification(PartitionLog log)
     }
 
     /// <summary>
-    /// Whether the log accepts the marker. Where each transaction has an epoch of its own, a late marker cannot end the next transaction,
-    /// and the log recognises a marker that it has already: DUPLICATE_SEQUENCE_NUMBER.
+    /// Checks whether a transaction marker may be appended. If each transaction has its own producer epoch, a late marker cannot end the
+    /// next transaction, and a repeated marker returns DUPLICATE_SEQUENCE_NUMBER.
     /// </summary>
     public ErrorCode VerifyMarker(TransactionMarker marker)
     {
@@ -94,8 +95,8 @@ public sealed class TransactionVerification(PartitionLog log)
 }
 
 /// <summary>
-/// Notices if a transaction of the producer ended in a log while its coordinator was asked. Without it a late batch would begin the
-/// transaction again, after its end.
+/// Detects that a producer's transaction ended during verification with the coordinator. This prevents a late batch from reopening the
+/// transaction.
 /// </summary>
 public readonly record struct VerificationGuard(int EndedTransactionCount);
 

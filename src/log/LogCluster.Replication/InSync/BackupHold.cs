@@ -5,14 +5,16 @@ namespace LogCluster.Replication.InSync;
 /// <summary>Protects the records of one replica until the backup has copied them. It is not persisted. Thread-safe.</summary>
 public sealed class BackupHold
 {
-    /// <summary>The backup needs no record below this offset. It is 0 from a restart until the next restore point.</summary>
+    /// <summary>The offset below which the backup needs no records. It is 0 from a restart until the next restore point.</summary>
     public long CopiedOffset
     {
         get => Volatile.Read(ref field);
         set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>The running backup round reads from this offset, even after DeleteRecords. The maximum value means no round.</summary>
+    /// <summary>
+    /// The offset from which the running backup reads, even after DeleteRecords; <c>long.MaxValue</c> if none is running.
+    /// </summary>
     public long ReadOffset
     {
         get => Volatile.Read(ref field);
@@ -26,7 +28,7 @@ public sealed class BackupHold
         internal set => Volatile.Write(ref field, value);
     }
 
-    /// <summary>Returns the offset below which segments may leave the disk. The backup can read tiered segments remotely.</summary>
+    /// <summary>Returns the offset below which local segments may be deleted. The backup can read tiered segments remotely.</summary>
     internal long FindDeletableEnd(PartitionLog log)
     {
         var (startOffset, readOffset) = (log.LogStartOffset, ReadOffset);

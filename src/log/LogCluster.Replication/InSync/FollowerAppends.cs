@@ -4,8 +4,8 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// How a follower makes its log equal to that of its leader: it appends, truncates or restarts as the core decides. Thread-safe: it holds
-/// the lock of the partition, so a change happens under the epoch in force or not at all.
+/// Applies the leader's fetch responses to a follower's log: appends, truncates or restarts the log as <c>PartitionCore</c> decides.
+/// Thread-safe: it holds the partition lock, so every change happens in the current leader epoch.
 /// </summary>
 public sealed class FollowerAppends
 {
@@ -91,7 +91,8 @@ public sealed class FollowerAppends
     }
 
     /// <summary>
-    /// Appends or truncates as the leader of <paramref name="epoch"/> answered, and takes over its high watermark and log start offset.
+    /// Applies a fetch response from the leader of <paramref name="epoch"/>: appends or truncates, and adopts the leader's high watermark
+    /// and log start offset.
     /// </summary>
     public FollowOutcome ApplyFetchResponse(LeaderEpoch epoch, in FetchedPartition response)
     {
@@ -171,7 +172,7 @@ public sealed class FollowerAppends
         _context.RefetchChanged?.Invoke(_partition);
     }
 
-    /// <summary>Takes over the high watermark and the log start offset, as far as this log reaches.</summary>
+    /// <summary>Adopts the leader's high watermark and log start offset, as far as the local log end offset allows.</summary>
     private ErrorCode FollowBounds(in FetchedPartition response)
     {
         _core.OnFollowed(response.HighWatermark, Log.LogEndOffset);
@@ -182,8 +183,8 @@ public sealed class FollowerAppends
     }
 
     /// <summary>
-    /// OFFSET_OUT_OF_RANGE when the log is as it was. The leader would give the same response again and again, so the follower has to
-    /// compare the bounds of both logs, see <see cref="FollowFromBounds"/>.
+    /// Truncates the log. Returns OFFSET_OUT_OF_RANGE if nothing changed: the leader would keep sending the same response, so the follower
+    /// must call <see cref="FollowFromBounds"/>.
     /// </summary>
     private FollowOutcome Truncate(in FollowerStep step)
     {
@@ -207,7 +208,7 @@ public sealed class FollowerAppends
         return new(isUnchanged ? ErrorCode.OffsetOutOfRange : ErrorCode.None, end, lost, isSaved);
     }
 
-    /// <summary>Repairs a log whose end is outside of its leader's log, after the leader answered OFFSET_OUT_OF_RANGE.</summary>
+    /// <summary>Truncates or restarts the log to fit the leader's offset range, after a fetch failed with OFFSET_OUT_OF_RANGE.</summary>
     public FollowOutcome FollowFromBounds(LeaderEpoch epoch, long leaderStartOffset, long leaderEndOffset)
     {
         FollowOutcome outcome;
@@ -234,7 +235,8 @@ public sealed class FollowerAppends
     }
 
     /// <summary>
-    /// Empties the log, and continues where a segment in the bucket ends (KIP-405). Does nothing if the log has got there.
+    /// Empties the local log and restarts it at the end of a remote segment (KIP-405). Does nothing if the log has already reached that
+    /// offset.
     /// </summary>
     public FollowOutcome StartBehindRemotePart(LeaderEpoch epoch, long leaderStartOffset, ReplicaStart start)
     {
@@ -269,7 +271,7 @@ public sealed class FollowerAppends
         return new(ErrorCode.None, end);
     }
 
-    /// <summary>A log that was closed meanwhile is no failure.</summary>
+    /// <summary>Returns KAFKA_STORAGE_ERROR and reports an I/O error. A concurrently closed log is not reported as a failure.</summary>
     private FollowOutcome FailToFollow(Exception reason)
     {
         if (reason is IOException failure)

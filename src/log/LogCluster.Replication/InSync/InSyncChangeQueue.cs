@@ -4,22 +4,21 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// Sends the ISR changes that leaders propose to the controller. One request carries everything that waits, so that a broker that died
-/// costs one request and not one for each partition. Bounded by the number of partitions, as each has at most one proposal.
-/// <see cref="Submit"/> is thread-safe.
+/// Sends the ISR changes that leaders propose to the controller. Proposals are batched, so a broker failure does not cause one request per
+/// partition. Each partition has at most one proposal, which bounds the queue. <see cref="Submit"/> is thread-safe.
 /// </summary>
 public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider time) : IDisposable
 {
-    /// <summary>The most proposals in one request; far below what fits into a frame.</summary>
+    /// <summary>The maximum number of proposals per request, far below the frame size limit.</summary>
     private static int ProposalsPerRequestMax => Knob.Of(4_096);
 
-    /// <summary>The pause after a failed request: a new controller may just be elected.</summary>
+    /// <summary>The backoff after a failed request, because a controller election may be in progress.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly Mailbox<Partition> _waiting = new();
     private readonly CancellationTokenSource _stop = new();
 
-    /// <summary>The partition has a proposal.</summary>
+    /// <summary>Queues a partition whose pending ISR proposal must be sent.</summary>
     public void Submit(Partition partition) => _waiting.TryPost(partition);
 
     public void Stop()
@@ -30,7 +29,7 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
 
     public void Dispose() => _stop.Dispose();
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Sends queued proposals until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync()
     {
         try
@@ -48,8 +47,8 @@ public sealed class InSyncChangeQueue(IInSyncChanges controller, TimeProvider ti
     }
 
     /// <summary>
-    /// Takes the proposals for the next request. It has each partition at most once, with its newest proposal: the controller answers
-    /// partition by partition.
+    /// Dequeues the proposals for the next request. Each partition appears once, with its newest proposal, because the controller returns
+    /// one result per partition.
     /// </summary>
     private List<(Partition Partition, InSyncProposal Proposal)> NextProposals()
     {

@@ -4,8 +4,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// The decisions on which the safety of in-sync replication rests, each a pure function. Production has this class alone; the simulator
-/// replaces single rules by bugs, to show that it would notice them.
+/// Failpoints that inject bugs into ISR replication. Each is a safety decision, written as a pure function. The defaults are the production
+/// behavior; the simulator overrides them to prove that its checks detect each bug.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class InSyncFailpoints : DivergenceFailpoints
@@ -13,31 +13,31 @@ internal class InSyncFailpoints : DivergenceFailpoints
 {
     public static readonly InSyncFailpoints None = new();
 
-    /// <summary>min.insync.replicas requires no more replicas than the partition has.</summary>
+    /// <summary>Returns <c>min.insync.replicas</c>, capped at the partition's replica count.</summary>
     public virtual int EffectiveMinInSync(int configured, int replicaCount) => Math.Min(configured, replicaCount);
 
     /// <summary>
-    /// Says whether the high watermark may move. With fewer members than required nothing is committed, so that an ISR that shrank under a
-    /// leader loses nothing (KIP-966).
+    /// Returns whether the high watermark may advance. Nothing is committed below <c>min.insync.replicas</c>, so a shrinking ISR loses no
+    /// committed records (KIP-966).
     /// </summary>
     public virtual bool MayCommit(int memberCount, int minInSync) => memberCount >= minInSync;
 
     /// <summary>
-    /// Says whether a broker counts as a member of the ISR. While a proposal is open, either ISR may be in force: the controller may elect
-    /// a leader from one or the other (KIP-497).
+    /// Returns whether a broker is in the committed or the proposed ISR. While a proposal is pending, the controller may elect a leader
+    /// from either set (KIP-497).
     /// </summary>
     public virtual bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
         isCommitted || pending?.Contains(broker) == true;
 
     /// <summary>
-    /// The high watermark waits for every member of the ISR, proposed members included. It also waits for a replica that is about to join;
-    /// otherwise the replica could never catch up with a high watermark that keeps moving.
+    /// Returns whether the high watermark must wait for a replica. It waits for committed and proposed ISR members. It also waits for a
+    /// replica that is about to join, which otherwise could never catch up.
     /// </summary>
     public virtual bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => mayBeMember || isAboutToJoin;
 
     /// <summary>
-    /// A replica may join when it has all committed records, and all records from before this leader's epoch: the previous leader may have
-    /// committed some of those without this leader knowing.
+    /// Returns whether a replica may join the ISR. It must have all committed records and all records of earlier leader epochs, which the
+    /// previous leader may have committed without this leader's knowledge.
     /// </summary>
     public virtual bool MayJoin(long replicaEndOffset, long highWatermark, long epochStartOffset) =>
         replicaEndOffset >= highWatermark && replicaEndOffset >= epochStartOffset;
@@ -71,18 +71,19 @@ internal class InSyncFailpoints : DivergenceFailpoints
     public virtual long RetainedFromOffset(long followerEndOffset, CompactionMark mark) =>
         followerEndOffset < mark.EndOffset ? 0 : followerEndOffset;
 
-    /// <summary>A damaged part of a log is repaired when another replica has given all of its records.</summary>
+    /// <summary>Returns whether a repair has copied all records of the corrupt range from another replica.</summary>
     public virtual bool IsRepaired(long copiedUpTo, long endOffset) => copiedUpTo == endOffset;
 
     /// <summary>
-    /// The replica fetched under the broker epoch that is registered now (KIP-903); -1 comes from a broker that does not send its epoch.
+    /// Returns whether a replica fetched with its currently registered broker epoch (KIP-903). Also accepts -1, from a broker that sends no
+    /// epoch.
     /// </summary>
     public virtual bool IsCurrentBrokerEpoch(long? fetchedUnder, long? registered) =>
         fetchedUnder is { } epoch && registered is { } current && (epoch == InSyncMember.UnknownEpoch || epoch == current);
 
     /// <summary>
-    /// A request under an older leader epoch knows an outdated log; under a newer one it is ahead of the metadata here (KIP-320). A request
-    /// without an epoch is not checked.
+    /// Validates a request's leader epoch, if it has one (KIP-320). Returns FENCED_LEADER_EPOCH for an older epoch, and
+    /// UNKNOWN_LEADER_EPOCH for one that is ahead of the local metadata.
     /// </summary>
     public virtual ErrorCode CheckEpoch(LeaderEpoch requested, LeaderEpoch current)
     {
@@ -92,7 +93,7 @@ internal class InSyncFailpoints : DivergenceFailpoints
     }
 
     /// <summary>
-    /// Where a consumer stops: with read_committed before the first record whose transaction may still be aborted (KIP-98).
+    /// Returns the offset below which a consumer may read: the high watermark, or the last stable offset with read_committed (KIP-98).
     /// </summary>
     public virtual long ReadEnd(bool readCommitted, long highWatermark, long lastStableOffset) =>
         readCommitted ? lastStableOffset : highWatermark;

@@ -5,15 +5,15 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// What the leader of one epoch knows: the ISR and the progress of every other replica. It decides how far the log is committed, and which
-/// replicas join or leave the ISR. A plain object without lock, clock or I/O; <see cref="PartitionCore"/> owns it and replaces it when an
-/// epoch begins. <see cref="Epoch"/>, <see cref="EpochStartOffset"/>, <see cref="InSync"/> and <see cref="ReplicaCount"/> may be read from
-/// any thread.
+/// Tracks the ISR and follower progress for one leader epoch. It calculates the high watermark and decides which replicas join or leave the
+/// ISR. It uses no lock, clock or I/O; <see cref="PartitionCore"/> creates one per epoch. <see cref="Epoch"/>,
+/// <see cref="EpochStartOffset"/>, <see cref="InSync"/> and <see cref="ReplicaCount"/> may be read from any thread.
 /// </summary>
 internal sealed class InSyncLeader
 {
     /// <summary>
-    /// Followers fetch every half second or more often. The controller waits longer before it replaces a leader that is silent.
+    /// The duration of the leader lease. Followers fetch at least every 500 ms, and the controller waits longer than the lease before it
+    /// replaces an unresponsive leader.
     /// </summary>
     public const int LeaseMs = 3_000;
 
@@ -45,13 +45,14 @@ internal sealed class InSyncLeader
     public int ReplicaCount => _followers.Length + 1;
 
     /// <summary>
-    /// The leader was elected out of sync. It is the only member of the ISR until it has told the controller that it recovered (KIP-704).
+    /// True from an unclean election until the leader reports its recovery to the controller. Meanwhile the leader is the only ISR member
+    /// (KIP-704).
     /// </summary>
     public bool IsRecovering { get; private set; }
 
     /// <summary>
-    /// Applies newer metadata of the same epoch. The controller's response to a proposal may have come first; then the ISR stays as it is,
-    /// with the proposal that may be open.
+    /// Applies newer metadata within the same leader epoch. If the AlterPartition response arrived first, the ISR and any pending proposal
+    /// remain unchanged.
     /// </summary>
     public void Update(PartitionLeadership leadership, long monotonicMs)
     {
@@ -106,7 +107,7 @@ internal sealed class InSyncLeader
         return null;
     }
 
-    /// <summary>How far the log is committed, given its end; -1 while the ISR is too small for anything to be committed.</summary>
+    /// <summary>Returns the offset to which the high watermark may advance, or -1 if the ISR is below <c>min.insync.replicas</c>.</summary>
     public long CommittedUpTo(long logEndOffset, int minInSyncReplicas, long monotonicMs)
     {
         var followers = _followers;
@@ -163,13 +164,17 @@ internal sealed class InSyncLeader
     private bool IsBelowMin(int minInSyncReplicas) =>
         InSync.Members.Length < _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
 
-    /// <summary>False when no other in-sync replica has fetched for a while. True alone does not rule out a successor.</summary>
+    /// <summary>
+    /// Returns false if the ISR has followers but none has fetched recently. True does not prove that this node is still the leader.
+    /// </summary>
     public bool HasFollowerContact(long monotonicMs) =>
         InSync.Members.Length == 1
         || monotonicMs - _startedMs <= LeaseMs
         || _followers.Any(follower => InSync.Members.Contains(follower.Broker) && monotonicMs <= follower.LeaseEndMs);
 
-    /// <summary>Proposes adding a replica that has caught up; null when it has not, or a proposal is open.</summary>
+    /// <summary>
+    /// Proposes adding a replica to the ISR. Returns null if the replica has not caught up, or another proposal is pending.
+    /// </summary>
     /// <remarks>Call it once for each fetch.</remarks>
     public InSyncProposal? ProposeJoin(FollowerProgress follower, long highWatermark, long logEndOffset, int minInSyncReplicas)
     {
@@ -189,9 +194,7 @@ internal sealed class InSyncLeader
         return joins ? Propose(InSync.Members.Append(follower.Broker)) : null;
     }
 
-    /// <summary>
-    /// Proposes removing the replicas that have not caught up for too long; null without any, or while a proposal is open.
-    /// </summary>
+    /// <summary>Proposes removing lagging replicas from the ISR. Returns null if none lags, or another proposal is pending.</summary>
     public InSyncProposal? ProposeRemovalOfLagging(long logEndOffset, long monotonicMs)
     {
         if (InSync.Pending is not null || _followers.Length == 0)
@@ -225,14 +228,14 @@ internal sealed class InSyncLeader
     private InSyncMember Member(NodeId broker) =>
         new(broker, broker == _parameters.Self ? _parameters.Brokers.OwnEpoch : Find(broker)?.BrokerEpoch ?? InSyncMember.UnknownEpoch);
 
-    /// <summary>The controller accepted a proposal. Every proposal also tells it that the leader has recovered.</summary>
+    /// <summary>Applies a proposal that the controller accepted. Any accepted proposal also completes leader recovery.</summary>
     public void OnAccepted(ImmutableArray<NodeId> members, int partitionEpoch)
     {
         _inSync = InSync.Commit(members, partitionEpoch);
         IsRecovering = false;
     }
 
-    /// <summary>The proposal has not been carried out and never will be.</summary>
+    /// <summary>Discards the pending proposal, which the controller has definitively rejected.</summary>
     public void OnRejected() => _inSync = InSync.Revert();
 
     /// <summary>
@@ -258,7 +261,7 @@ internal sealed class InSyncLeader
             .DefaultIfEmpty(long.MaxValue)
             .Min();
 
-    /// <summary>The in-sync followers that have an offset, as far as this leader knows.</summary>
+    /// <summary>Returns the in-sync followers whose log range includes the offset, according to their latest fetches.</summary>
     public IEnumerable<ReplicaView> FollowersWith(long offset, long monotonicMs) =>
         _followers
             .Where(follower =>
@@ -267,15 +270,17 @@ internal sealed class InSyncLeader
             .Select(follower => new ReplicaView(follower.Broker, follower.EndOffset, monotonicMs - follower.LastCaughtUpMs));
 }
 
-/// <summary>The progress of one follower, with what only in-sync replication needs to know of it.</summary>
+/// <summary>A follower's replication progress, extended with the state that only ISR replication needs.</summary>
 internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
 {
-    /// <summary>A replica that does not append for so long what it was sent has a problem, such as a full disk.</summary>
+    /// <summary>A replica counts as stuck if it appends no fetched records for this long, for example because its disk is full.</summary>
     private const long StuckMs = 1_000;
 
     private long _lastProgressMs = Never;
 
-    /// <summary>The previous fetch, if the replica was outside the ISR then.</summary>
+    /// <summary>
+    /// The leader's log end offset, the time and the broker epoch at the previous fetch, if the replica was outside the ISR then.
+    /// </summary>
     private (long LeaderEndOffset, long MonotonicMs, long? BrokerEpoch)? _catchUpTarget;
 
     public NodeId Broker => broker;
@@ -287,19 +292,19 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     /// </summary>
     public long? BrokerEpoch { get; private set; }
 
-    /// <summary>See <see cref="ReplicaFetch.LacksSpace"/>.</summary>
+    /// <summary>True if the replica reported a full disk; see <see cref="ReplicaFetch.LacksSpace"/>.</summary>
     public bool LacksSpace { get; private set; }
 
     /// <summary>When the leader lease from this replica's fetches expires, on the monotonic clock.</summary>
     public long LeaseEndMs { get; set; } = Never;
 
-    /// <summary>When a leader begins, each member of the ISR counts as caught up, so that it has the whole time limit to fetch.</summary>
+    /// <summary>Marks an ISR member as caught up when a leader epoch starts, so that it has the full lag timeout to fetch.</summary>
     public void AssumeCaughtUp(long monotonicMs) => LastCaughtUpMs = monotonicMs;
 
-    /// <summary>The high watermark waits for this replica again only after it has caught up once more.</summary>
+    /// <summary>Clears the caught-up time, so that the high watermark ignores this replica until it catches up again.</summary>
     public void OnRemovedFromInSync() => LastCaughtUpMs = Never;
 
-    /// <summary>Notes a fetch. Returns false, and notes nothing, for a fetch under an earlier broker epoch.</summary>
+    /// <summary>Records a fetch. Ignores a fetch with a stale broker epoch, and then returns false.</summary>
     public bool OnFetch(in ReplicaFetch fetch, long leaderEndOffset, long monotonicMs)
     {
         if (BrokerEpoch is { } known && known > fetch.BrokerEpoch && fetch.BrokerEpoch != InSyncMember.UnknownEpoch)
@@ -326,15 +331,15 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
 
     public void ClearCatchUpTarget() => _catchUpTarget = null;
 
-    /// <summary>The replica has the whole log, or had it within the time limit.</summary>
+    /// <summary>Returns whether the replica is at the leader's log end offset, or was caught up within <c>lagMsMax</c>.</summary>
     public bool IsCaughtUp(long leaderEndOffset, long monotonicMs, long lagMsMax) =>
         EndOffset == leaderEndOffset || monotonicMs - LastCaughtUpMs <= lagMsMax;
 
-    /// <summary>The replica fetches, and does not append what it gets.</summary>
+    /// <summary>Returns whether the replica is behind the leader and its fetch offset has stopped advancing.</summary>
     public bool IsStuck(long leaderEndOffset, long monotonicMs) => EndOffset < leaderEndOffset && monotonicMs - _lastProgressMs > StuckMs;
 }
 
-/// <summary>Which replica this is, and the rules and limits that it decides by.</summary>
+/// <summary>A replica's identity, and the broker metadata, failpoints and lag limit that its decisions use.</summary>
 internal sealed record ReplicaParameters(
     NodeId Self,
     Uuid TopicId,

@@ -5,9 +5,9 @@ using LogCluster.Core;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// The in-sync replicas (ISR) of a partition as its leader knows them: the set that the controller committed, and at most one proposed
-/// change. While a proposal is open either set may be in force, so what must hold for all members must hold for both (the "maximal" ISR of
-/// KIP-497). Immutable; the leader replaces it as a whole.
+/// The leader's view of a partition's in-sync replicas (ISR): the set that the controller committed, and at most one proposed change.
+/// While a proposal is pending, either set may be in effect, so guarantees must cover the members of both (the "maximal" ISR of KIP-497).
+/// Immutable; the leader replaces it as a whole.
 /// <code>
 /// Committed --propose--> Pending --accepted, or newer metadata--> Committed
 ///                        Pending --rejected for good--> Committed, as before
@@ -25,14 +25,14 @@ internal sealed record InSyncSet(ImmutableArray<NodeId> Members, int PartitionEp
         return this with { Pending = proposal };
     }
 
-    /// <summary>The controller committed these members, as its response or newer metadata says.</summary>
+    /// <summary>Returns the ISR that the controller has committed, as reported by an AlterPartition response or newer metadata.</summary>
     public InSyncSet Commit(ImmutableArray<NodeId> members, int partitionEpoch)
     {
         Invariant.Check(partitionEpoch >= PartitionEpoch);
         return new InSyncSet(members, partitionEpoch);
     }
 
-    /// <summary>The proposal has not been carried out and never will be.</summary>
+    /// <summary>Returns this ISR without the pending proposal, which the controller has definitively rejected.</summary>
     public InSyncSet Revert() => this with { Pending = null };
 }
 
@@ -80,7 +80,7 @@ public readonly record struct InSyncMember(NodeId Broker, long BrokerEpoch)
 }
 
 /// <summary>The controller's response to a proposal; with an error the other values mean nothing.</summary>
-/// <param name="PartitionEpoch">The new one, or that of the proposal when the ISR already was as proposed.</param>
+/// <param name="PartitionEpoch">The new partition epoch, or the proposal's partition epoch if the ISR did not change.</param>
 public sealed record AlterPartitionResult(
     ErrorCode Error,
     LeaderEpoch LeaderEpoch,

@@ -6,17 +6,17 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// How producers and coordinators append to a partition that this node leads, and wait for its in-sync replicas. Thread-safe.
+/// Appends batches from producers and coordinators on the partition leader, and waits for their replication. Thread-safe.
 /// </summary>
 public sealed class LeaderAppends
 {
-    /// <summary>The batches that a producer has in flight arrive within this time.</summary>
+    /// <summary>The time within which all in-flight batches of a producer are expected to arrive.</summary>
     private static readonly TimeSpan InFlightTimeMax = TimeSpan.FromSeconds(5);
 
     private readonly Partition _partition;
     private readonly ReplicationContext _context;
 
-    /// <summary>The timestamp of the last batch that was refused for the moment; <see cref="long.MinValue"/> without one.</summary>
+    /// <summary>When a batch was last rejected with a temporary error; <see cref="long.MinValue"/> if none was.</summary>
     private long _postponedAt = long.MinValue;
 
     internal LeaderAppends(Partition partition, ReplicationContext context) => (_partition, _context) = (partition, context);
@@ -49,11 +49,11 @@ public sealed class LeaderAppends
     private bool IsDuplicate(in RecordBatchHeader batch) => _partition.Log.FindProducer(batch.ProducerId)?.FindDuplicate(batch) is not null;
 
     /// <summary>
-    /// Appends a producer's batch. Assigns its offsets in place in <paramref name="records"/>, and does not keep them. Never waits: with
-    /// acks=all the caller then awaits <see cref="WaitForReplicasAsync"/>.
+    /// Validates and appends a producer's batch. Assigns offsets in place in <paramref name="records"/>, and does not retain that buffer.
+    /// Does not wait for replication: with acks=all, the caller then awaits <see cref="WaitForReplicasAsync"/>.
     /// </summary>
-    /// <param name="verified">For the first batch of a transaction, after its coordinator has verified the partition.</param>
-    /// <param name="condition">Comes before the rule of the topic.</param>
+    /// <param name="verified">The guard for a transaction's first batch, once the coordinator has verified the partition.</param>
+    /// <param name="condition">An additional check, which runs before the topic's record rule.</param>
     public ProduceResult Append(
         Memory<byte> records,
         short acks,
@@ -111,8 +111,8 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// The result for a batch that the log has already; null for a new one. Its retry must succeed even if the topic has become stricter,
-    /// because a producer that gets a refusal sends the records again in other batches.
+    /// Returns the original result for a duplicate batch, or null for a new batch. A retry must succeed even if the topic's limits have
+    /// become stricter, because the producer would resend rejected records in different batches.
     /// </summary>
     private ProduceResult? FindOriginal(ReadOnlySpan<byte> records, LeaderEpoch epoch)
     {
@@ -128,7 +128,10 @@ public sealed class LeaderAppends
         };
     }
 
-    /// <summary>The retry of a batch that the log has must succeed, even if the rule has changed.</summary>
+    /// <summary>
+    /// Checks the caller's condition and the topic's record rule. Skips duplicates, because a retry must succeed even if the rule has
+    /// changed.
+    /// </summary>
     private RecordError? CheckRules(IBatchCondition? condition, in ValidatedBatch batch, BatchWriter writer, out byte[]? signed)
     {
         signed = null;
@@ -187,16 +190,16 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// A node may become the leader between two batches that a producer sends again. After a sequence error for the second one, librdkafka
-    /// takes another epoch and writes the first one twice, if the log has it already. So for a moment such a batch gets an error that
-    /// producers only retry.
+    /// Returns whether an out-of-order batch may follow a batch that was just rejected with a temporary error. This happens when a node
+    /// becomes leader between two retried batches. After a sequence error, librdkafka bumps its epoch, and duplicates the first batch if
+    /// the log already contains it. The second batch therefore gets a retriable error instead.
     /// </summary>
     private bool MayFollowPostponed(in RecordBatchHeader batch) =>
         Volatile.Read(ref _postponedAt) is var postponedAt and not long.MinValue
         && _context.Time.GetElapsedTime(postponedAt) < InFlightTimeMax
         && _partition.Log.FindProducer(batch.ProducerId) is not null;
 
-    /// <summary>A method of its own, so that other batches allocate no closure.</summary>
+    /// <summary>Creates the transaction verification callback in a separate method, so that other batches allocate no closure.</summary>
     private Func<ErrorCode> VerificationOf(RecordBatchHeader batch, VerificationGuard? verified) => () => Verify(batch, verified);
 
     private ErrorCode Verify(in RecordBatchHeader batch, VerificationGuard? verified)
@@ -204,14 +207,13 @@ public sealed class LeaderAppends
         if (IsDuplicate(batch))
             return ErrorCode.None;
         var error = _partition.Transactions.Verify(batch.ProducerId, batch.ProducerEpoch, verified, batch.BaseSequence);
-        // The coordinator was not asked, because this node did not lead the partition yet. The producer tries again.
+        // The coordinator was not asked, because this node did not lead the partition yet. The producer retries.
         return error == ErrorCode.InvalidTxnState && verified is null ? ErrorCode.NotLeaderOrFollower : error;
     }
 
     /// <summary>
-    /// Appends the marker that ends a transaction; the caller then awaits <see cref="WaitForReplicasAsync"/>. Errors beside those of a
-    /// batch: INVALID_PRODUCER_EPOCH for a marker that comes too late, TRANSACTION_COORDINATOR_FENCED when a newer coordinator has written
-    /// since.
+    /// Appends a transaction marker; the caller then awaits <see cref="WaitForReplicasAsync"/>. Besides the usual append errors, returns
+    /// INVALID_PRODUCER_EPOCH for a late marker, and TRANSACTION_COORDINATOR_FENCED if a newer coordinator has written a marker.
     /// </summary>
     public ProduceResult Append(TransactionMarker marker)
     {
@@ -243,7 +245,7 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Builds the result for a batch that was refused. As in Kafka, the response has the log start offset when the records are at fault,
+    /// Builds the result for a batch that was rejected. As in Kafka, the response has the log start offset when the records are at fault,
     /// and not when their encoding or the log is.
     /// </summary>
     private ProduceResult Refuse(ErrorCode error, string? message = null)
@@ -280,8 +282,8 @@ public sealed class LeaderAppends
         };
 
     /// <summary>
-    /// Waits until a response with these acks may be sent. With acks=1 only flush.policy=group waits, for the disk of this node. Errors as
-    /// of <see cref="WaitForReplicasAsync"/>.
+    /// Waits until the append satisfies <c>acks</c>. With acks=1, it waits only under <c>flush.policy=group</c>, for the local flush.
+    /// Returns the errors of <see cref="WaitForReplicasAsync"/>.
     /// </summary>
     public ValueTask<ErrorCode> WaitAsync(ProduceResult appended, short acks, TimeSpan timeout) =>
         acks == -1 ? WaitForReplicasAsync(appended, timeout) : WaitForDiskAsync(appended, timeout);

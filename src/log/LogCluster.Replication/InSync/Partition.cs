@@ -6,10 +6,9 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// One replica of a partition with its log: the driver of a <see cref="PartitionCore"/>. It owns the only lock. Appends,
-/// truncations and changes of role happen under that lock, so that an append happens under the epoch in force or not at all. Reads of
-/// the log take no lock. Thread-safe. Requests use it through <see cref="Producing"/> and <see cref="Reading"/>, a fetcher through
-/// <see cref="Following"/>.
+/// One replica of a partition, which drives a <see cref="PartitionCore"/> on its log. One lock guards appends, truncations and role
+/// changes, so every append happens in the current leader epoch. Log reads take no lock. Thread-safe. Requests use <see cref="Producing"/>
+/// and <see cref="Reading"/>; the replica fetcher uses <see cref="Following"/>.
 /// </summary>
 public sealed class Partition
 {
@@ -20,14 +19,16 @@ public sealed class Partition
     private volatile OffsetMonitor? _logEnd;
     private OffsetMonitor? _lowWatermark;
 
-    /// <summary>Follows the acknowledgeable offset of the log; null until somebody waits for it.</summary>
+    /// <summary>Monitors the log's acknowledgeable offset; created by the first wait.</summary>
     private OffsetMonitor? _synced;
     private AsyncSignal? _alterations;
     private volatile bool _isClosed;
     private volatile bool _isOffline;
     private int _isChangeSignalled;
 
-    /// <param name="highWatermark">As of the last checkpoint; the log may have been truncated or deleted past it since.</param>
+    /// <param name="highWatermark">
+    /// The checkpointed high watermark, which truncation or deletion may since have put outside the log.
+    /// </param>
     public Partition(
         Uuid topicId,
         PartitionLog log,
@@ -85,13 +86,15 @@ public sealed class Partition
 
     public bool IsClosed => _isClosed;
 
-    /// <summary>The log directory of this replica has failed; see <see cref="TakeOffline"/>.</summary>
+    /// <summary>True if this replica's log directory has failed; see <see cref="TakeOffline"/>.</summary>
     public bool IsOffline => _isOffline;
 
     /// <summary>True when another replica has all committed records, as far as the metadata here says.</summary>
     public bool HasOtherInSync => Leadership.InSyncReplicas.Any(replica => replica != _context.Self);
 
-    /// <summary>The duration of <see cref="HasLeaderLease"/>, counted from the response that a follower has responded.</summary>
+    /// <summary>
+    /// The duration of <see cref="HasLeaderLease"/>, measured from the fetch response that preceded the follower's latest fetch.
+    /// </summary>
     public const int LeaderLeaseMs = InSyncLeader.LeaseMs;
 
     /// <summary>
@@ -119,7 +122,9 @@ public sealed class Partition
         }
     }
 
-    /// <summary>Everything below it is committed. It moves back only when an unclean election lost committed records.</summary>
+    /// <summary>
+    /// The offset below which all records are committed. It decreases only if an unclean election lost committed records.
+    /// </summary>
     public OffsetMonitor HighWatermark { get; }
 
     public long LastStableOffset => Log.LastStableOffset(HighWatermark.Current);
@@ -127,7 +132,7 @@ public sealed class Partition
     /// <summary>The records that the backup still needs from this replica.</summary>
     public BackupHold Backup { get; } = new();
 
-    /// <summary>Retention and compaction may work below this offset.</summary>
+    /// <summary>The offset below which retention and compaction may remove records.</summary>
     public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, Backup.CopiedOffset) : HighWatermark.Current;
 
     /// <summary>
@@ -149,12 +154,12 @@ public sealed class Partition
     public bool LeadsOthers => Leader is { ReplicaCount: > 1 };
 
     /// <summary>
-    /// The state of the leader. Null while this node does not lead. Without the lock, only what <see cref="InSyncLeader"/> allows may be
-    /// read.
+    /// The leader state; null if this node is not the leader. Without the lock, read only the thread-safe members of
+    /// <see cref="InSyncLeader"/>.
     /// </summary>
     internal InSyncLeader? Leader => _core.Leader;
 
-    /// <summary>The end of the log, for followers that wait for more; null while this node leads no other replica.</summary>
+    /// <summary>The log end offset monitor on which follower fetches wait; null unless this node is a leader with followers.</summary>
     internal OffsetMonitor? LogEnd => _logEnd;
 
     public void Configure(PartitionSettings settings)
@@ -165,7 +170,7 @@ public sealed class Partition
         SignalChange();
     }
 
-    /// <summary>Advances with each <see cref="NotifyWatches"/>. Only a partition that is watched has the monitor.</summary>
+    /// <summary>The signal that <see cref="NotifyWatches"/> sets. It is created only when the partition is watched.</summary>
     internal AsyncSignal Alterations => _alterations ?? LazyInitializer.EnsureInitialized(ref _alterations, () => new(_context.Time));
 
     /// <summary>Wakes each <see cref="PartitionWatch"/>: the role, the settings or the log start offset have changed.</summary>
@@ -174,14 +179,14 @@ public sealed class Partition
     /// <summary>Re-arms <see cref="ReplicationContext.Changed"/>, which is called once for any number of changes.</summary>
     public void Acknowledge() => Volatile.Write(ref _isChangeSignalled, 0);
 
-    /// <summary>The log needs maintenance. Appends and other changes through this partition call it themselves. From any thread.</summary>
+    /// <summary>Schedules log maintenance for this partition. Changes made through this class call it automatically. Thread-safe.</summary>
     public void SignalChange()
     {
         if (Volatile.Read(ref _isChangeSignalled) == 0 && Interlocked.Exchange(ref _isChangeSignalled, 1) == 0)
             _context.Changed?.Invoke(this);
     }
 
-    /// <summary>Takes the role that the metadata gives to this node. Metadata older than what is known is ignored.</summary>
+    /// <summary>Applies partition metadata, which may make this replica a leader or a follower. Ignores stale metadata.</summary>
     public void Apply(PartitionLeadership leadership)
     {
         lock (_lock)
@@ -199,7 +204,7 @@ public sealed class Partition
         }
     }
 
-    /// <summary>Interrupts all waits for offsets, since those that began in the epoch before must check again who leads.</summary>
+    /// <summary>Starts a new leader epoch. Interrupts all offset waits, so that their callers check the leadership again.</summary>
     private void StartEpoch(PartitionLeadership leadership)
     {
         // First, so that the fetches that end here find no leader, and do not try again at once.
@@ -234,7 +239,7 @@ public sealed class Partition
         }
     }
 
-    /// <summary>The leader's log, a replica's progress or the ISR changed. Under the lock.</summary>
+    /// <summary>Recalculates the high watermark after a change to the log, a follower's progress or the ISR. Requires the lock.</summary>
     private void AdvanceHighWatermark()
     {
         if (Leader is not { } leader)
@@ -257,14 +262,12 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// False while the log has batches that flush.policy=group has not made durable. A follower must not fetch then: a fetch says that it
-    /// has everything below its offset.
+    /// False while <c>flush.policy=group</c> has batches left to flush. A follower must not fetch meanwhile, because a fetch acknowledges
+    /// all records below its offset.
     /// </summary>
     public bool IsSynced => Log.Journal.AcknowledgeableOffset >= Log.LogEndOffset;
 
-    /// <summary>
-    /// Waits until everything below an offset may be acknowledged by this replica alone. The end of an epoch ends the wait.
-    /// </summary>
+    /// <summary>Waits until the records below an offset satisfy this replica's flush policy. A leader epoch change ends the wait.</summary>
     public ValueTask<WaitOutcome> WaitUntilSyncedAsync(long offset, TimeSpan timeout)
     {
         lock (_lock)
@@ -301,7 +304,7 @@ public sealed class Partition
     /// then nothing was appended.
     /// </summary>
     /// <param name="origin">With <see cref="AppendOrigin.Replication"/> the batches keep their offsets.</param>
-    /// <param name="verify">Called right before the append, under the same lock. An error refuses the batch.</param>
+    /// <param name="verify">Called right before the append, under the same lock. An error rejects the batch.</param>
     internal AppendResult AppendAsLeader(
         Memory<byte> batch,
         LeaderEpoch epoch,
@@ -342,8 +345,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// Begins to wait until everything below an offset is committed. Returns false when this node does not lead the epoch any more. The end
-    /// of an epoch ends its waits: they begin under the lock, so none begins later.
+    /// Starts waiting for the high watermark to reach an offset. Returns false if this node is no longer the leader of the epoch. The wait
+    /// is registered under the lock, so an epoch change always interrupts it.
     /// </summary>
     internal bool TryWaitForCommit(LeaderEpoch epoch, long offset, TimeSpan timeout, out ValueTask<WaitOutcome> committed)
     {
@@ -357,7 +360,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// Notes a replica's fetch from this leader; false when the epoch has ended or the fetch says nothing of the replica.
+    /// Records a follower's fetch progress. Returns false if the leader epoch has ended, the replica is unknown, or its broker epoch is
+    /// stale.
     /// </summary>
     internal bool TryNoteFetch(in ReplicaFetch fetch, LeaderEpoch epoch, long logEndOffset)
     {
@@ -377,8 +381,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// Proposes removing lagging replicas from the ISR, and no longer waits for replicas outside the ISR that fell behind. To be called
-    /// from time to time.
+    /// Proposes removing lagging replicas from the ISR, and stops the high watermark from waiting for lagging replicas outside it. Call it
+    /// periodically.
     /// </summary>
     public void CheckFollowers()
     {
@@ -395,10 +399,10 @@ public sealed class Partition
             _context.Proposed?.Invoke(this);
     }
 
-    /// <summary>The proposal that waits for the controller's response; null without one.</summary>
+    /// <summary>The proposal that waits for the controller's response; null if there is none.</summary>
     public InSyncProposal? PendingProposal => Leader?.InSync.Pending;
 
-    /// <summary>Handles the controller's response to a proposal; true when the proposal has to be sent again.</summary>
+    /// <summary>Handles the controller's response to a proposal; true when the proposal must be retried.</summary>
     public bool OnAlterPartitionResult(InSyncProposal proposal, AlterPartitionResult answer)
     {
         lock (_lock)
@@ -417,7 +421,7 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// The in-sync replicas that have an offset as far as the leader knows, the leader first; none while this node does not lead.
+    /// Returns the leader, followed by the in-sync followers known to have the offset. Empty if this node is not the leader.
     /// </summary>
     internal IReadOnlyList<ReplicaView> ReplicasWith(long offset)
     {
@@ -465,7 +469,7 @@ public sealed class Partition
     }
 
     /// <summary>Applies retention, and returns the number of deleted segments. Throws <see cref="IOException"/>.</summary>
-    /// <param name="isShortOfSpace">A tiered log then keeps no segment that the bucket has.</param>
+    /// <param name="isShortOfSpace">If true, a tiered log deletes its local copies of all uploaded segments.</param>
     public int DeleteOldSegments(long wallClockMs, bool isShortOfSpace = false)
     {
         var endOffset = Math.Min(HighWatermark.Current, _settings.IsBackedUp ? Backup.FindDeletableEnd(Log) : long.MaxValue);
@@ -476,8 +480,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// The log directory has failed (KIP-112). The replica gives up its role and responds with KAFKA_STORAGE_ERROR until the node is
-    /// restarted, whatever role the metadata gives.
+    /// Takes the replica offline after a log directory failure (KIP-112). It responds with KAFKA_STORAGE_ERROR until the node restarts,
+    /// regardless of its role in the metadata.
     /// </summary>
     public void TakeOffline()
     {

@@ -6,10 +6,9 @@ using LogCluster.Storage;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// One replica of a partition as a plain object: its role, its high watermark and, while it leads, the ISR. Metadata, fetches and answers
-/// go in, with the time and the state of the log; decisions come out as small values. It takes no lock, reads no clock and does no I/O: all
-/// that is the work of its driver, <see cref="Partition"/>, which calls it under one lock. Only <see cref="Leadership"/> and
-/// <see cref="Leader"/> may be read without.
+/// The pure ISR replication logic of one replica: its role, its high watermark and, on the leader, the ISR. Its inputs are metadata,
+/// fetches, responses, the time and the log state; it returns decisions as values. It uses no lock, clock or I/O. Its driver,
+/// <see cref="Partition"/>, calls it under one lock. Only <see cref="Leadership"/> and <see cref="Leader"/> may be read without that lock.
 /// <code>
 /// any role --metadata of a later epoch--> leader, follower, or no role while the partition has no leader
 /// any role --Retire (closed, or log directory failed)--> no role, permanently
@@ -21,7 +20,9 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     private volatile InSyncLeader? _leader;
     private bool _isRetired;
 
-    /// <summary>The last response whose first batch had a later epoch: the epoch followed, and the end of the log.</summary>
+    /// <summary>
+    /// The leader epoch and log end offset at which a fetch response was last rejected because its first batch had a later epoch.
+    /// </summary>
     private (LeaderEpoch Epoch, long Offset)? _refused;
 
     /// <summary>The newest metadata of the partition.</summary>
@@ -30,14 +31,14 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// <summary>The state of the leader; null while this replica does not lead.</summary>
     public InSyncLeader? Leader => _leader;
 
-    /// <summary>Everything below it is committed.</summary>
+    /// <summary>The offset below which all records are committed.</summary>
     public long HighWatermark { get; private set; } = highWatermark;
 
     public bool IsOutdated(PartitionLeadership leadership) =>
         leadership.Epoch < Leadership.Epoch
         || (leadership.Epoch == Leadership.Epoch && leadership.PartitionEpoch <= Leadership.PartitionEpoch);
 
-    /// <summary>Gives up the role until <see cref="StartEpoch"/>.</summary>
+    /// <summary>Discards the leader state until the next <see cref="StartEpoch"/>.</summary>
     public void EndEpoch() => _leader = null;
 
     /// <summary>Begins the epoch of this metadata, in the role that the metadata gives.</summary>
@@ -50,14 +51,14 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
                 : null;
     }
 
-    /// <summary>Applies newer metadata of the epoch in force.</summary>
+    /// <summary>Applies newer metadata within the current leader epoch.</summary>
     public void Update(PartitionLeadership leadership, long monotonicMs)
     {
         _leadership = leadership;
         _leader?.Update(leadership, monotonicMs);
     }
 
-    /// <summary>Gives up the role; no later metadata gives another.</summary>
+    /// <summary>Permanently stops this replica from leading or following, regardless of later metadata.</summary>
     public void Retire() => (_isRetired, _leader) = (true, null);
 
     /// <summary>
@@ -65,7 +66,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// changed.
     /// </summary>
     /// <param name="acknowledgeableOffset">
-    /// The leader counts as a replica that ends here, see <see cref="JournalLink.AcknowledgeableOffset"/>.
+    /// The leader's own contribution to the high watermark; see <see cref="JournalLink.AcknowledgeableOffset"/>.
     /// </param>
     public void Commit(long logEndOffset, long acknowledgeableOffset, int minInSyncReplicas, long monotonicMs)
     {
@@ -77,10 +78,9 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// Notes another replica's fetch. Returns false when the fetch says nothing of the replica: it came under an earlier broker epoch, or
-    /// the metadata does not have the replica.
+    /// Records a follower's fetch progress. Returns false if its broker epoch is stale, or the metadata does not list the replica.
     /// </summary>
-    /// <param name="proposal">The change of the ISR that follows from the fetch; null without one.</param>
+    /// <param name="proposal">The change of the ISR that follows from the fetch; null if there is none.</param>
     public bool TryNoteFetch(
         in ReplicaFetch fetch,
         long logEndOffset,
@@ -100,16 +100,15 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         return true;
     }
 
-    /// <summary>The change of the ISR that is due because time has passed; null without one.</summary>
+    /// <summary>Returns an ISR proposal that reports leader recovery or removes lagging followers; null if none is needed.</summary>
     public InSyncProposal? CheckFollowers(long logEndOffset, long monotonicMs) =>
         _leader is { ReplicaCount: > 1 } leader
             ? leader.ProposeRecovered() ?? leader.ProposeRemovalOfLagging(logEndOffset, monotonicMs)
             : null;
 
     /// <summary>
-    /// Handles the controller's response to a proposal. Returns true when the proposal has to be sent again. A response that newer metadata
-    /// has overtaken changes nothing. After an error that says that the controller knows better, the larger ISR stays in force until its
-    /// metadata comes.
+    /// Handles an AlterPartition response, and returns true if the proposal must be retried. Ignores a response that newer metadata has
+    /// superseded. If the error shows that the controller has newer state, the maximal ISR applies until that metadata arrives.
     /// </summary>
     public bool OnAlterPartitionResult(InSyncProposal proposal, AlterPartitionResult answer)
     {
@@ -141,9 +140,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public bool Follows(LeaderEpoch epoch) =>
         !_isRetired && _leader is null && Leadership.Leader != NodeId.None && Leadership.Epoch == epoch;
 
-    /// <summary>
-    /// What the follower does to its log after a response of its leader; null for a response to an earlier fetch, which changes nothing.
-    /// </summary>
+    /// <summary>Decides how the follower changes its log for a fetch response. Returns null for a stale response.</summary>
     public FollowerStep? OnFetched(in FetchedPartition answer, in LogState log)
     {
         if (answer.FetchOffset != log.EndOffset)
@@ -170,11 +167,11 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// The batches to append. The last one of a response may be incomplete. Bytes that are no batch are left for the log to refuse.
+    /// Returns the complete batches of a fetch response; the last batch may be partial. Invalid bytes are passed on for the log to reject.
     /// <para>
-    /// A leader that is replaced while it answers may already have its successor's records in the same place. They have a later epoch and
-    /// must not be appended: this log may lack what comes before them. The old leader does not answer the next fetch. If that response has
-    /// a later epoch too, a disk changed the epoch, which no checksum covers.
+    /// A leader that is deposed while it responds may send its successor's records. They have a later epoch and must not be appended,
+    /// because this log may lack the preceding records. The old leader does not serve the next fetch. So if that response also has a later
+    /// epoch, the epoch field is corrupt, which no checksum detects.
     /// </para>
     /// </summary>
     private ReadOnlyMemory<byte> WholeBatches(ReadOnlyMemory<byte> records, long logEndOffset)
@@ -197,9 +194,9 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// What the follower does to its log when the leader's log does not contain its end. If the leader's log ends earlier, the follower
-    /// truncates. If it starts later, the follower starts again there. If neither is so and this log has later epochs than the leader's, a
-    /// disk changed those epochs: no checksum covers the epoch of a batch.
+    /// Decides how a follower recovers from OFFSET_OUT_OF_RANGE. It truncates if the leader's log is shorter, and restarts at the leader's
+    /// log start offset if that is ahead. Otherwise it truncates any epochs later than the leader's. These result from disk corruption,
+    /// because no checksum covers a batch's leader epoch.
     /// </summary>
     public FollowerStep OnOutOfRange(long leaderStartOffset, long leaderEndOffset, in LogState log)
     {
@@ -210,13 +207,13 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         return log.Epochs.Latest > Leadership.Epoch ? new FollowerStep { TruncateTo = log.EndOf(Leadership.Epoch).Offset } : default;
     }
 
-    /// <summary>The follower's log has all that the leader sent with this high watermark.</summary>
+    /// <summary>Advances the follower's high watermark to the leader's, but not beyond the local log end offset.</summary>
     public void OnFollowed(long leaderHighWatermark, long logEndOffset) =>
         HighWatermark = Math.Max(HighWatermark, parameters.Failpoints.FollowerHighWatermark(leaderHighWatermark, logEndOffset));
 
     /// <summary>
-    /// The follower's log ends here now. Returns how many committed records were lost: only an unclean election, or disks that lost
-    /// acknowledged records, can cause that.
+    /// Caps the high watermark after a truncation, and returns the number of committed records lost. Only an unclean election, or disks
+    /// that lost acknowledged records, can cause such a loss.
     /// </summary>
     public long OnTruncated(long logEndOffset)
     {
@@ -225,27 +222,32 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         return lost;
     }
 
-    /// <summary>The follower's log starts again at this offset. The leader deleted the records below, so they were committed.</summary>
+    /// <summary>
+    /// Resets the high watermark when the follower's log restarts at this offset. The leader deleted the earlier records, so they were
+    /// committed.
+    /// </summary>
     public void OnRestarted(long logStartOffset) => HighWatermark = logStartOffset;
 }
 
-/// <summary>What decisions need to know of a replica's log.</summary>
+/// <summary>The offset range and leader epochs of a replica's log, as input to <c>PartitionCore</c>.</summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct LogState(long StartOffset, long EndOffset, LeaderEpochHistory Epochs)
 {
-    /// <summary>Where an epoch ends in this log. A log without epochs agrees with whatever its leader says of them.</summary>
+    /// <summary>
+    /// Returns the end offset of a leader epoch. For an unknown epoch, returns the log end offset, so that the leader's value prevails.
+    /// </summary>
     public OffsetAndEpoch EndOf(LeaderEpoch epoch) =>
         Epochs.EndOffsetFor(epoch, EndOffset) is var end && end.Epoch != LeaderEpoch.None ? end : new OffsetAndEpoch(EndOffset, epoch);
 }
 
-/// <summary>What a follower does to its log, in the order of the properties.</summary>
+/// <summary>The changes that a follower must apply to its log, in this order: truncate, restart, append.</summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct FollowerStep
 {
-    /// <summary>The new end of the log.</summary>
+    /// <summary>The offset to truncate the log to; null for no truncation.</summary>
     public long? TruncateTo { get; init; }
 
-    /// <summary>Delete the whole log and start it again at this offset.</summary>
+    /// <summary>The offset at which to restart the log after deleting all its records; null for no restart.</summary>
     public long? RestartAt { get; init; }
 
     /// <summary>Batches to append; may be empty.</summary>

@@ -20,7 +20,7 @@ public sealed record PartitionLeadership(
 
     public ImmutableArray<NodeId> RemovingReplicas { get; init; } = [];
 
-    /// <summary>1 while the leader was elected out of sync and has not told the controller that it recovered (KIP-704).</summary>
+    /// <summary>1 from an unclean election until the leader reports its recovery to the controller (KIP-704).</summary>
     public sbyte LeaderRecoveryState { get; init; }
 
     public bool IsRecovering => LeaderRecoveryState == 1;

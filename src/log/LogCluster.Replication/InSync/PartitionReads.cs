@@ -10,7 +10,7 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Replication.InSync;
 
-/// <summary>How consumers and other replicas read a partition. Thread-safe; reads of the log take no lock.</summary>
+/// <summary>Serves a partition's reads and offset lookups for consumers and followers. Thread-safe; log reads take no lock.</summary>
 public sealed class PartitionReads
 {
     private readonly Partition _partition;
@@ -23,9 +23,9 @@ public sealed class PartitionReads
     /// <summary>
     /// Reads for a consumer: below the high watermark, or with <paramref name="readCommitted"/> below the last stable offset. A follower
     /// serves consumers only with <paramref name="alsoFromFollower"/> (KIP-392), up to the high watermark that it knows. Records in the
-    /// bucket may be <see cref="PartitionRead.IsPending"/>.
+    /// object store may be <see cref="PartitionRead.IsPending"/>.
     /// </summary>
-    /// <param name="user">Its share of the memory pays for downloads; null for the node's own work.</param>
+    /// <param name="user">The principal whose memory share is charged for remote reads; null for internal reads.</param>
     public PartitionRead Read(
         long offset,
         LeaderEpoch currentEpoch,
@@ -65,11 +65,10 @@ public sealed class PartitionReads
     }
 
     /// <summary>
-    /// Reads for another replica, up to the end of the log. A replica whose log diverges from this one learns where instead (KIP-595). With
-    /// <paramref name="noteProgress"/> the fetch says that the replica has everything below its offset. Errors beside those of a consumer:
-    /// UNKNOWN_LEADER_EPOCH when the metadata here does not have the replica yet, NOT_LEADER_OR_FOLLOWER for a fetch under an earlier
-    /// broker epoch, OFFSET_OUT_OF_RANGE when this log does not know the replica's last epoch, OFFSET_MOVED_TO_TIERED_STORAGE below
-    /// the local start offset.
+    /// Reads for a follower, up to the log end offset, or returns the diverging epoch (KIP-595). With <paramref name="noteProgress"/>, the
+    /// fetch acknowledges all records below its offset. Besides the consumer errors, returns UNKNOWN_LEADER_EPOCH if the local metadata
+    /// lacks the replica, NOT_LEADER_OR_FOLLOWER for a stale broker epoch, OFFSET_OUT_OF_RANGE for an unknown last fetched epoch, and
+    /// OFFSET_MOVED_TO_TIERED_STORAGE below the local start offset.
     /// </summary>
     public PartitionRead ReadAsReplica(in ReplicaFetch fetch, int bytesMax, bool minOneBatch, bool noteProgress)
     {
@@ -95,7 +94,7 @@ public sealed class PartitionReads
             _context.Interleave?.Invoke();
             var read = Log.ReadChecked(fetch.Offset, bytesMax, long.MaxValue, minOneBatch);
 
-            // A follower of Kafka takes the log start offset from this response.
+            // A Kafka follower takes the log start offset from this response.
             if (read.IsPending)
                 return found with { Error = read.Error };
             if (read.Error != ErrorCode.None)
@@ -149,7 +148,10 @@ public sealed class PartitionReads
         return isKnown ? empty with { Diverging = diverging } : PartitionRead.Failed(ErrorCode.OffsetOutOfRange);
     }
 
-    /// <summary>Clients retry KAFKA_STORAGE_ERROR, and then find the replica that takes over. CORRUPT_MESSAGE is final.</summary>
+    /// <summary>
+    /// Builds the result of a failed read, and reports corruption. If another in-sync replica can take over, the retriable
+    /// KAFKA_STORAGE_ERROR replaces CORRUPT_MESSAGE, which clients treat as final.
+    /// </summary>
     private PartitionRead Fail(in ReadResult read, long offset)
     {
         if (read.Error != ErrorCode.CorruptMessage)
@@ -168,7 +170,7 @@ public sealed class PartitionReads
         return PartitionRead.Failed(ErrorCode.KafkaStorageError);
     }
 
-    /// <summary>True when this read, which found no records, would give the same response again. Costs far less than to read.</summary>
+    /// <summary>Returns whether repeating an empty read would give the same result. This is much cheaper than reading.</summary>
     public bool IsUnchangedSince(in PartitionRead read) =>
         _partition.IsLeader
         && Log.LogEndOffset == read.LogEndOffset
@@ -176,12 +178,12 @@ public sealed class PartitionReads
         && _partition.HighWatermark.Current == read.HighWatermark;
 
     /// <summary>
-    /// The in-sync replicas that have an offset as far as the leader knows, the leader first; none while this node does not lead.
+    /// Returns the leader, followed by the in-sync followers known to have the offset. Empty if this node is not the leader.
     /// </summary>
     public IReadOnlyList<ReplicaView> ReplicasWith(long offset) => _partition.ReplicasWith(offset);
 
     /// <summary>
-    /// Tells a consumer to read from another replica: the response has the offsets of this one, and no records. Errors as of
+    /// Redirects a consumer to a preferred read replica. The result contains this replica's offsets and no records, or an error of
     /// <see cref="CheckLeader"/>.
     /// </summary>
     public PartitionRead Redirect(LeaderEpoch currentEpoch, NodeId replica)
@@ -199,8 +201,8 @@ public sealed class PartitionReads
     public bool IsInSync(NodeId replica) => _partition.Leader is { } leader && leader.InSync.Members.Contains(replica);
 
     /// <summary>
-    /// What a reader waits on for more records: the high watermark, or for a replica the end of the log. Null when this node does not lead
-    /// any more.
+    /// Returns the monitor on which a fetch waits: the high watermark for a consumer, or the log end offset for a follower. The latter is
+    /// null if this node is no longer the leader.
     /// </summary>
     public OffsetMonitor? MonitorFor(bool isReplica) => isReplica ? _partition.LogEnd : _partition.HighWatermark;
 
@@ -208,7 +210,7 @@ public sealed class PartitionReads
     /// Finds the first record at or after a time, or an offset of <see cref="OffsetQuery"/>. A consumer sees records below the high
     /// watermark, with <paramref name="readCommitted"/> below the last stable offset; a replica sees the whole log. Null when there is no
     /// such record. OFFSET_NOT_AVAILABLE from a new leader that does not know yet how far the log is committed (KIP-207). Throws
-    /// <see cref="IOException"/>. Only a search in the bucket waits, and can be cancelled.
+    /// <see cref="IOException"/>. Only a search in the object store waits, and can be cancelled.
     /// </summary>
     public async ValueTask<(ErrorCode Error, FoundRecord? Found)> FindOffsetAsync(
         long timestamp,
@@ -279,9 +281,7 @@ public sealed class PartitionReads
     }
 }
 
-/// <summary>
-/// The result of a fetch of one partition. The receiver disposes the slice. Offsets are -1 after errors that say nothing of them.
-/// </summary>
+/// <summary>The result of fetching one partition. The receiver disposes the slice. Offsets that an error leaves unknown are -1.</summary>
 public readonly record struct PartitionRead(
     ErrorCode Error,
     long HighWatermark,
@@ -296,7 +296,7 @@ public readonly record struct PartitionRead(
     /// <summary>Where the records of the replica or consumer diverge from this log (KIP-595). There is no slice then.</summary>
     public OffsetAndEpoch? Diverging { get; init; }
 
-    /// <summary>The mark of the log that the records come from. Null without records, and for a log without compaction.</summary>
+    /// <summary>The log's compaction mark. Null if there are no records, or the log is not compacted.</summary>
     public CompactionMark? Mark { get; init; }
 
     /// <summary>The aborted transactions in the slice, for read_committed; null for read_uncommitted.</summary>
@@ -308,7 +308,7 @@ public readonly record struct PartitionRead(
     /// <summary>The replica from which the consumer should read instead (KIP-392). There is no slice then.</summary>
     public NodeId? PreferredReplica { get; init; }
 
-    /// <summary>The reader may see more records than the slice has: it ends at the limit of bytes, or with its segment.</summary>
+    /// <summary>True if more records are readable, because the slice stopped at the byte limit or the end of its segment.</summary>
     public bool HasMore { get; init; }
 
     /// <inheritdoc cref="ReadResult.IsRemote"/>

@@ -8,35 +8,35 @@ namespace LogCluster.Replication.InSync;
 /// <summary>A topic's configuration as its partitions use it. Immutable; replaced when the configuration changes.</summary>
 public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Validation, int MinInSyncReplicas)
 {
-    /// <summary><c>leader.replication.throttled.replicas</c> of this node.</summary>
+    /// <summary>The partitions that <c>leader.replication.throttled.replicas</c> throttles on this node.</summary>
     public ThrottledPartitions ThrottledAsLeader { get; init; } = ThrottledPartitions.None;
 
-    /// <summary><c>follower.replication.throttled.replicas</c> of this node.</summary>
+    /// <summary>The partitions that <c>follower.replication.throttled.replicas</c> throttles on this node.</summary>
     public ThrottledPartitions ThrottledAsFollower { get; init; } = ThrottledPartitions.None;
 
     /// <summary>A further check of each batch before its append. Null on ordinary topics, which take every valid batch.</summary>
     public IRecordRule? Rule { get; init; }
 
-    /// <summary>A backup copies the log, so records stay until it has them; see <see cref="BackupHold"/>.</summary>
+    /// <summary>Whether the log is backed up, so that records are retained until they are uploaded; see <see cref="BackupHold"/>.</summary>
     public bool IsBackedUp { get; init; }
 
-    /// <summary>A restore is filling the log. For clients it has no leader.</summary>
+    /// <summary>Whether a restore is writing the log. Clients see no leader meanwhile.</summary>
     public bool IsRestoring { get; init; }
 
-    /// <summary>The log was restored, and no record expires until an operator agrees.</summary>
+    /// <summary>Whether record expiry is paused after a restore, until an operator resumes it.</summary>
     public bool SuspendsExpiry { get; init; }
 
-    /// <summary>Null unless the topic demands schemas.</summary>
+    /// <summary>The topic's schema validation settings; null if it requires no schemas.</summary>
     public SchemaDemand? Schemas { get; init; }
 
     public static PartitionSettings Default { get; } = new(LogConfig.Default, BatchValidationOptions.Default, 1);
 }
 
-/// <summary>The schemas that a topic demands of its records.</summary>
-/// <param name="FurtherSubjects">Those beside its own, separated by commas.</param>
+/// <summary>The schema validation that a topic requires for record keys and values.</summary>
+/// <param name="FurtherSubjects">Comma-separated subjects that are allowed in addition to the topic's own.</param>
 public sealed record SchemaDemand(SchemaValidation Key, SchemaValidation Value, string FurtherSubjects);
 
-/// <summary>How far a key or a value is checked: not at all, for the id of its schema, or by decoding it.</summary>
+/// <summary>The validation level for a key or value: none, the schema id only, or full decoding.</summary>
 public enum SchemaValidation
 {
     None,
@@ -44,10 +44,12 @@ public enum SchemaValidation
     Full,
 }
 
-/// <summary>A further condition for the records of producers. Thread-safe.</summary>
+/// <summary>A topic-specific check that produced records must pass before they are appended. Thread-safe.</summary>
 public interface IRecordRule
 {
-    /// <summary>The first record that refuses the batch with INVALID_RECORD; null if there is none.</summary>
+    /// <summary>
+    /// Returns the error of the first invalid record, which rejects the batch with INVALID_RECORD; null if all are valid.
+    /// </summary>
     /// <param name="signed">The batch to append instead, if its records must name their author. It has the same sequences.</param>
     RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed);
 }
@@ -55,16 +57,18 @@ public interface IRecordRule
 /// <summary>A condition that the caller of one append adds to the rule of the topic.</summary>
 public interface IBatchCondition
 {
-    /// <summary>The first record that refuses the batch with INVALID_RECORD; null if there is none.</summary>
+    /// <summary>
+    /// Returns the error of the first invalid record, which rejects the batch with INVALID_RECORD; null if all are valid.
+    /// </summary>
     /// <param name="startsAlike">See <see cref="ValidatedBatch.StartsAlike"/>.</param>
     RecordError? Check(in RecordBatchView batch, (bool Keys, bool Values) startsAlike);
 }
 
 /// <summary>The sender of a batch, as an <see cref="IRecordRule"/> sees it.</summary>
-/// <param name="Author">Owns the work that the records start; null for nobody.</param>
-/// <param name="IsNode">The cluster writes in its own name.</param>
+/// <param name="Author">The caller that owns the work that the records trigger; null if there is none.</param>
+/// <param name="IsNode">True if the cluster writes on its own behalf.</param>
 /// <param name="IsLocal">This process has built the batch, so its checksum needs no verification.</param>
-/// <param name="Deferred">The values that such a batch still lacks.</param>
+/// <param name="Deferred">The record values that have not yet been copied into a locally built batch.</param>
 public readonly record struct BatchWriter(Caller? Author, bool IsNode, bool IsLocal = false, DeferredValues? Deferred = null);
 
 /// <summary>The partitions of a topic whose replication this node throttles (KIP-73). Immutable, compared by value.</summary>

@@ -3,8 +3,8 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// Lets one loop that works for a partition sleep without polling. The loop calls <see cref="Mark"/>, looks for work, and then waits. It
-/// misses nothing that happens after the mark. Any thread may wake or close it.
+/// Lets one background loop wait for partition changes without polling. The loop calls <see cref="Mark"/>, checks for work, and then waits.
+/// Any change after the mark ends the wait. Any thread may wake or close the watch.
 /// </summary>
 public sealed class PartitionWatch(Partition partition, TimeProvider time)
 {
@@ -16,7 +16,7 @@ public sealed class PartitionWatch(Partition partition, TimeProvider time)
     public void Mark() => _marked = (_wakes.Version, partition.Alterations.Version, partition.HighWatermark.Current);
 
     /// <summary>Waits for <see cref="Wake"/>, or for a change of the partition's role, settings or log start offset.</summary>
-    /// <param name="wantsRecords">A higher high watermark ends the wait, too.</param>
+    /// <param name="wantsRecords">If true, an advance of the high watermark also ends the wait.</param>
     public async Task WaitAsync(TimeSpan timeout, bool wantsRecords)
     {
         using var alteration = partition.Alterations.Register(_marked.Alterations, _wakes);

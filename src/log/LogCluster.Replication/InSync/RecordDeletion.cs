@@ -6,7 +6,7 @@ namespace LogCluster.Replication.InSync;
 /// <summary>DeleteRecords (KIP-107): the leader advances its log start offset, and waits until all live replicas have followed.</summary>
 public static class RecordDeletion
 {
-    /// <summary>Deletes everything that is committed.</summary>
+    /// <summary>The special offset that deletes all records below the high watermark.</summary>
     public const long UpToHighWatermark = -1;
 
     private const long NoOffset = -1;

@@ -21,7 +21,7 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     /// <summary>The mark that this process assumed for a leader that reports none.</summary>
     private CompactionMark? _assumed;
 
-    /// <summary>The log began empty under such a leader, and has not caught up since.</summary>
+    /// <summary>True if the log started empty under a leader that reports no compaction mark, and has not yet caught up.</summary>
     private bool _isFirstCopy;
 
     /// <summary>Returns whether the follower may append these batches. Throws <see cref="IOException"/>.</summary>

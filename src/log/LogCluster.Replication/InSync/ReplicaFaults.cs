@@ -16,21 +16,21 @@ public sealed class ReplicaFaults
 
     private PartitionLog Log => _partition.Log;
 
-    /// <summary>The disk was too full for the last append. As a follower this replica stays out of the ISR meanwhile.</summary>
+    /// <summary>True if the last append failed because the disk was full. Such a follower stays out of the ISR.</summary>
     public bool LacksSpace => _lacksSpace;
 
-    /// <summary>The disk has space again.</summary>
+    /// <summary>Clears <c>LacksSpace</c> once the disk has free space again.</summary>
     public void OnSpaceFreed() => _lacksSpace = false;
 
-    /// <summary>The log cannot be trusted any more: another replica has to take over, and then this log is copied again.</summary>
+    /// <summary>True if the log is corrupt or has failed. Another replica must take over, and the log is then copied from it.</summary>
     public bool NeedsRepair => Damage is not null || Log.IsFailed;
 
-    /// <summary>The first damage that was found and not repaired yet; null without any. Retention may remove it, too.</summary>
+    /// <summary>The first damage that was found and not repaired yet; null if there is none. Retention may remove it, too.</summary>
     public LogDamage? Damage => _damage.IsEmpty ? null : _damage.Find(damage => damage.Offset >= Log.LogStartOffset);
 
     /// <summary>
-    /// The log cannot serve the batch at this offset. Each damaged file is reported once, not counting damage below the log start offset.
-    /// From any thread.
+    /// Reports that the batch at this offset is unreadable. Reports each file once, and ignores offsets below the log start offset.
+    /// Thread-safe.
     /// </summary>
     public void ReportDamage(long offset)
     {
@@ -52,11 +52,12 @@ public sealed class ReplicaFaults
     /// <summary>True when a repair has got all records of the damaged file from another replica.</summary>
     public bool IsComplete(SegmentRepair repair) => _context.Failpoints.IsRepaired(repair.NextOffset, repair.EndOffset);
 
-    /// <summary>The log has the records of this file again.</summary>
+    /// <summary>Clears the recorded damage after its file has been repaired.</summary>
     public void OnRepaired(LogDamage damage) => ImmutableInterlocked.Update(ref _damage, known => known.Remove(damage));
 
     /// <summary>
-    /// A follower whose journal cannot grow fetches no more. It gives up its place, or acks=all would wait until it lags.
+    /// Reports a failure if a follower has stopped fetching because its journal cannot grow. The follower then leaves the ISR; otherwise
+    /// acks=all would wait for the lag timeout.
     /// </summary>
     public void ReportJournalShortage()
     {

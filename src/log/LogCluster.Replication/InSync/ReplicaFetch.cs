@@ -6,7 +6,7 @@ namespace LogCluster.Replication.InSync;
 
 /// <summary>A replica's fetch of one partition.</summary>
 /// <param name="BrokerEpoch">-1 from a broker that does not send it (Fetch before version 15).</param>
-/// <param name="CurrentEpoch">The leader epoch that the replica knows; none is not checked.</param>
+/// <param name="CurrentEpoch">The leader epoch that the replica knows; <c>LeaderEpoch.None</c> skips the check.</param>
 /// <param name="LastFetchedEpoch">The epoch of the replica's last record; none from a replica that does not truncate by epochs.</param>
 /// <param name="Offset">The end of the replica's log.</param>
 /// <param name="LacksSpace">The replica asks for no bytes, because its disk is full. It must not join the ISR.</param>

@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Replication.InSync;
 
-/// <summary>What all partitions of a node share: its id, its clock, its limits, and the listeners that they notify. Immutable.</summary>
+/// <summary>The node id, clock, limits and callbacks that all partitions of a node share. Immutable.</summary>
 public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplicaBrokers Brokers)
 {
     /// <summary><c>replica.lag.time.max.ms</c>: a replica that has not caught up for so long leaves the ISR.</summary>
@@ -15,13 +15,13 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     public Action<Partition>? Changed { get; init; }
 
     /// <summary>
-    /// Called when a partition has a proposal for the controller. Runs under the partition's lock, so it must only take a note.
+    /// Called when a partition has an ISR proposal for the controller. Runs under the partition lock, so it must only queue the work.
     /// </summary>
     public Action<Partition>? Proposed { get; init; }
 
     /// <summary>
-    /// Called when a replica cannot do what its role requires: its log has failed, a record is damaged, or its disk is full. May be called
-    /// from any thread and again and again, so it must only take a note.
+    /// Called when a replica's log has failed, a record is corrupt, or the disk is full. May be called repeatedly and from any thread, so
+    /// it must only record the failure.
     /// </summary>
     public Action<Partition, Exception>? ReplicaFailed { get; init; }
 
@@ -35,27 +35,29 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     internal bool IsReplacement { get; init; }
 
     /// <summary>
-    /// Called where another thread may overtake an append or a read: after the role was checked and before the lock is taken. The simulator
-    /// runs something else there; production sets nothing.
+    /// A simulator hook that runs other code where threads could race with an append or read: between the role check and taking the lock.
+    /// Null in production.
     /// </summary>
     internal Action? Interleave { get; init; }
 
     /// <summary>
-    /// Called before each step in which the owner of a partition changes it: its role, its end, and the deletion of its log. The owner may
-    /// hold locks of its own. In the simulator everything else continues meanwhile; production sets nothing.
+    /// A simulator hook that runs other code before a partition's owner changes its role, closes it or deletes its log. The owner may hold
+    /// its own locks. Null in production.
     /// </summary>
     public Action<Partition>? InterleaveChange { get; init; }
 
     internal InSyncFailpoints Failpoints { get; init; } = InSyncFailpoints.None;
 
-    /// <summary>A clock for time limits: it never goes back, and starts anywhere.</summary>
+    /// <summary>The monotonic clock for timeouts, in milliseconds from an arbitrary origin.</summary>
     internal long MonotonicMs => Time.MonotonicMs();
 
     /// <summary>The wall clock, for timestamps in logs.</summary>
     internal long WallClockMs => Time.WallClockMs();
 }
 
-/// <summary>What the metadata says of the brokers that hold replicas. Thread-safe, and quick: partitions ask it under their lock.</summary>
+/// <summary>
+/// Provides the broker registrations that ISR decisions need. Must be thread-safe and fast, because partitions call it under their lock.
+/// </summary>
 public interface IReplicaBrokers
 {
     /// <summary>The epoch of this broker's registration.</summary>

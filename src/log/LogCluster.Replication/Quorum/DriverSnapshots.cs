@@ -4,7 +4,7 @@ using LogCluster.Storage;
 
 namespace LogCluster.Replication.Quorum;
 
-/// <summary>The snapshots of a <see cref="RaftDriver"/>'s log, as state machines use them.</summary>
+/// <summary>Exposes the snapshots of a <see cref="RaftDriver"/>'s log to state machines.</summary>
 internal sealed class DriverSnapshots(RaftDriver raft, PartitionLog log, SnapshotStore store, SnapshotOptions options) : ILogSnapshots
 {
     public OffsetAndEpoch? Newest => store.Newest is { Id.Offset: > 0 } newest ? newest.Id : null;
@@ -34,7 +34,8 @@ internal sealed class DriverSnapshots(RaftDriver raft, PartitionLog log, Snapsho
     }
 
     /// <summary>
-    /// Deletes old snapshots, and log that a later one covers. Both are kept for a while, for replicas that are only a little behind.
+    /// Deletes expired snapshots, and the log segments that a later snapshot covers. Both are retained for a while, for slightly lagging
+    /// replicas.
     /// </summary>
     private void OnSnapshotTaken() =>
         raft.Run(node =>
@@ -85,8 +86,8 @@ internal static class SnapshotStart
     }
 
     /// <summary>
-    /// The log lacks committed records that the snapshot covers. A log with a later epoch has everything that was committed before that
-    /// epoch.
+    /// Returns whether the log lacks committed records that the snapshot covers. A log with a later epoch contains everything committed
+    /// before that epoch.
     /// </summary>
     private static bool IsBehind(PartitionLog log, OffsetAndEpoch snapshot)
     {
@@ -98,7 +99,7 @@ internal static class SnapshotStart
     }
 }
 
-/// <summary>How long snapshots and the log before them are kept, and how they are fetched; with Kafka's configuration keys.</summary>
+/// <summary>The retention and fetch settings for metadata snapshots and the log that they cover.</summary>
 public sealed record SnapshotOptions
 {
     /// <summary><c>metadata.max.retention.bytes</c>: the size of log and snapshots together; -1 for no limit.</summary>

@@ -3,7 +3,9 @@ using LogCluster.Replication.Voters;
 
 namespace LogCluster.Replication.Quorum;
 
-/// <summary>Vote, BeginQuorumEpoch and EndQuorumEpoch, both sides (KIP-595, KIP-853, KIP-996).</summary>
+/// <summary>
+/// Implements Raft leader election: sends and handles Vote, BeginQuorumEpoch and EndQuorumEpoch (KIP-595, KIP-853, KIP-996).
+/// </summary>
 internal sealed class ElectionProtocol(QuorumState state)
 {
     /// <summary>
@@ -44,7 +46,7 @@ internal sealed class ElectionProtocol(QuorumState state)
         }
     }
 
-    /// <summary>A majority is out of reach, or did not respond in time.</summary>
+    /// <summary>Ends a campaign that can no longer win a majority, or has timed out.</summary>
     public void Lose(CampaignRole campaign, long monotonicMs)
     {
         if (!campaign.IsPreVote)
@@ -81,7 +83,9 @@ internal sealed class ElectionProtocol(QuorumState state)
         Answer(request, ErrorCode.None, granted);
     }
 
-    /// <summary>A voter that still hears from its leader rejects pre-votes (KIP-996).</summary>
+    /// <summary>
+    /// Returns whether the current role may grant a pre-vote. A leader, or a follower in contact with its leader, may not (KIP-996).
+    /// </summary>
     private bool WouldGrantVote() =>
         state.Role switch
         {
@@ -174,7 +178,10 @@ internal sealed class ElectionProtocol(QuorumState state)
         state.Send(new EndEpochResponse(state.Self, request.From, request.RequestId, error, state.Epoch, state.KnownLeader));
     }
 
-    /// <summary>The first successor campaigns at once, each of the others a little later than the one before.</summary>
+    /// <summary>
+    /// Schedules this voter's campaign after the leader resigns. The first successor starts immediately, and the others after increasing
+    /// delays.
+    /// </summary>
     private void Succeed(FollowerRole follower, IReadOnlyList<ReplicaKey> successors, long monotonicMs)
     {
         follower.HasLeaderContact = false;

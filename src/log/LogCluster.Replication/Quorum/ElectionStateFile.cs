@@ -16,7 +16,8 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
     private string FilePath => Path.Combine(directory, FileName);
 
     /// <summary>
-    /// Returns the initial state when there is no file. Throws <see cref="InvalidDataException"/> for one that cannot be read.
+    /// Reads the election state, or returns the initial state if the file is missing. Throws <see cref="InvalidDataException"/> if it is
+    /// corrupt.
     /// </summary>
     public ElectionState Read()
     {
@@ -54,9 +55,7 @@ public sealed class ElectionStateFile(IDisk disk, string directory)
     }
 }
 
-/// <summary>
-/// What a voter must remember over a restart: the epoch, its leader, and the replica that it voted for (KIP-595, KIP-853).
-/// </summary>
+/// <summary>The state that a voter persists across restarts: the epoch, its leader, and the vote cast (KIP-595, KIP-853).</summary>
 public readonly record struct ElectionState(NodeId Leader, LeaderEpoch Epoch, NodeId VotedFor, Uuid VotedForDirectory)
 {
     public static readonly ElectionState Initial = new(NodeId.None, LeaderEpoch.None, NodeId.None, Uuid.Zero);

@@ -3,7 +3,9 @@ using LogCluster.Replication.Voters;
 
 namespace LogCluster.Replication.Quorum;
 
-/// <summary>Replication by Fetch, as leader and as follower, and the high watermark (KIP-595, KIP-630).</summary>
+/// <summary>
+/// Implements Raft log replication: sends and handles Fetch requests, and advances the high watermark (KIP-595, KIP-630).
+/// </summary>
 internal sealed class FetchProtocol(QuorumState state)
 {
     private int? _lastChoice;
@@ -106,7 +108,7 @@ internal sealed class FetchProtocol(QuorumState state)
             monotonicMs
         );
 
-    /// <summary>Fetches from any voter, to learn who leads.</summary>
+    /// <summary>Fetches from any voter to discover the leader.</summary>
     public void Fetch(UnattachedRole unattached, long monotonicMs) => Send(unattached.Fetch, AnyVoter(), monotonicMs);
 
     private void Send(FetchLoop loop, ReplicaKey to, long monotonicMs)
@@ -117,8 +119,8 @@ internal sealed class FetchProtocol(QuorumState state)
     }
 
     /// <summary>
-    /// The other voters in turn from a random one, and once in a round any node that the driver knows. A silent voter costs a request
-    /// timeout each time, so pure chance could use up a broker's session.
+    /// Selects the next node to query for the leader. Uses round-robin from a random start over the other voters, plus one choice left to
+    /// the driver. Each unresponsive voter costs a request timeout, so purely random choices could outlast a broker's session.
     /// </summary>
     private ReplicaKey AnyVoter()
     {
@@ -164,14 +166,16 @@ internal sealed class FetchProtocol(QuorumState state)
             follower.IsLookingForLeader = false;
     }
 
-    /// <summary>The leader has resigned or died, so the follower campaigns without waiting for the fetch timeout.</summary>
+    /// <summary>Brings the follower's election deadline forward after the leader has resigned or failed.</summary>
     private static void OnLeaderLost(FollowerRole follower, long campaignAtMs)
     {
         follower.HasLeaderContact = false;
         follower.FetchDeadlineMs = Math.Min(follower.FetchDeadlineMs, campaignAtMs);
     }
 
-    /// <summary>Returns false when a batch cannot be as the leader wrote it.</summary>
+    /// <summary>
+    /// Applies a fetch response: installs a snapshot, truncates or appends. Returns false if a batch has an invalid leader epoch.
+    /// </summary>
     private bool TryApply(FollowerRole follower, RaftFetchResponse response)
     {
         if (response.Snapshot is { } snapshot)
@@ -197,8 +201,8 @@ internal sealed class FetchProtocol(QuorumState state)
     }
 
     /// <summary>
-    /// The batches before the first damaged one. No checksum covers the epoch of a batch, so a disk may have changed it. A batch that
-    /// cannot begin an epoch has that of the batch before, which repairs it.
+    /// Returns the batches before the first one with an invalid leader epoch. No checksum covers that field, so disk corruption may change
+    /// it. A batch that cannot start an epoch is repaired by inheriting the previous batch's epoch.
     /// </summary>
     private IEnumerable<RaftBatch> ValidBatches(IReadOnlyList<RaftBatch> batches)
     {
@@ -238,9 +242,7 @@ internal sealed class FetchProtocol(QuorumState state)
         state.Emit(new RaftOutput.FlushLog());
     }
 
-    /// <summary>
-    /// The connection to a node broke, or could not be made. So a follower notices a dead leader long before the fetch timeout.
-    /// </summary>
+    /// <summary>Handles a failed connection to a node, which lets a follower detect a dead leader long before the fetch timeout.</summary>
     public void OnUnreachable(NodeId node, long monotonicMs)
     {
         switch (state.Role)

@@ -4,7 +4,7 @@ using LogCluster.Replication.Voters;
 
 namespace LogCluster.Replication.Quorum;
 
-/// <summary>Sends a replica's requests to the others, and knows what they look like on the wire. Thread-safe.</summary>
+/// <summary>Encodes Raft requests and sends them to other replicas. Thread-safe.</summary>
 public interface IRaftTransport
 {
     /// <summary>

@@ -6,9 +6,9 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// The <c>log-end</c> file of a metadata log: up to where it was flushed, with the epoch of the last record and a checksum. A log that ends
-/// earlier has lost records that this replica had acknowledged; when the whole log is gone, nothing else shows that. The file is
-/// overwritten in place and seldom flushed. After a power failure it may be old, damaged or missing, and then only shows less.
+/// The <c>log-end</c> file, which detects that a metadata log has lost acknowledged records, even if the whole log is gone. It stores the
+/// flushed end offset, the last record's epoch and a checksum. It is overwritten in place and rarely flushed. After a power failure it may
+/// be stale, corrupt or missing, which only weakens the detection.
 /// </summary>
 internal sealed class LogEndFile(IDisk disk, string directory)
 {
@@ -18,7 +18,7 @@ internal sealed class LogEndFile(IDisk disk, string directory)
 
     private string FilePath => Path.Combine(directory, FileName);
 
-    /// <summary>Reads how far the log once reached; null when the file says nothing.</summary>
+    /// <summary>Returns the recorded log end, or null if the file is missing or invalid.</summary>
     public OffsetAndEpoch? Read()
     {
         var words = disk.TryReadHint(FilePath)?.Split('\n')[0].Split(' ') ?? [];
@@ -30,7 +30,9 @@ internal sealed class LogEndFile(IDisk disk, string directory)
         return _written;
     }
 
-    /// <summary>The log is flushed up to here. While lost records are fetched again, the file remembers where the log once ended.</summary>
+    /// <summary>
+    /// Records a new flushed log end. The value never decreases here, so the previous end is preserved while lost records are refetched.
+    /// </summary>
     public void OnFlushed(OffsetAndEpoch end)
     {
         if (end == _written || (_written is { } written && !end.Reaches(written)))
@@ -46,8 +48,7 @@ internal sealed class LogEndFile(IDisk disk, string directory)
     }
 
     /// <summary>
-    /// The log is about to end here, because the leader has other records. To be called before, so that a crash between the two looks like
-    /// no loss.
+    /// Durably lowers the recorded log end. Call it before truncating, so that a crash in between is not mistaken for data loss.
     /// </summary>
     public void OnTruncating(OffsetAndEpoch end)
     {

@@ -6,8 +6,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// What a <see cref="RaftNode"/> needs to know of its log: where it starts and ends, and where each epoch began. It always matches the log
-/// on disk, since every change of that log is an output of the node.
+/// The in-memory summary of a <see cref="RaftNode"/>'s log: its start, its end, and each epoch's start offset. It always matches the log on
+/// disk, because every log change is an output of the node.
 /// </summary>
 public sealed class LogOutline
 {
@@ -33,7 +33,7 @@ public sealed class LogOutline
         ForgetLossIfRepaired();
     }
 
-    /// <summary>The end of the snapshot that replaces the records which the log no longer has.</summary>
+    /// <summary>The end offset and epoch of the snapshot after which the log starts.</summary>
     public OffsetAndEpoch Start { get; private set; }
 
     public long EndOffset { get; private set; }
@@ -48,8 +48,8 @@ public sealed class LogOutline
     public OffsetAndEpoch? LostEnd { get; private set; }
 
     /// <summary>
-    /// Where <paramref name="epoch"/> ended: the largest epoch of the log that is not above it, and the offset at which a later one
-    /// began, or the end of the log (KIP-101). The start of the log when it knows no such epoch.
+    /// Returns the largest epoch up to <paramref name="epoch"/>, with its end offset: the start of the next epoch, or the log end offset
+    /// (KIP-101). Returns the log start if there is no such epoch.
     /// </summary>
     public OffsetAndEpoch EndOf(LeaderEpoch epoch)
     {
@@ -80,7 +80,7 @@ public sealed class LogOutline
         _epochs.RemoveAll(start => start.StartOffset >= endOffset);
     }
 
-    /// <summary>A snapshot has replaced the whole log.</summary>
+    /// <summary>Resets the outline after a snapshot has replaced the whole log.</summary>
     public void RestartAfter(OffsetAndEpoch snapshot)
     {
         _epochs.Clear();
@@ -89,7 +89,7 @@ public sealed class LogOutline
         ForgetLossIfRepaired();
     }
 
-    /// <summary>The records that the snapshot covers were deleted.</summary>
+    /// <summary>Advances the log start after the records that a snapshot covers were deleted.</summary>
     public void ForgetBelow(OffsetAndEpoch snapshot)
     {
         Invariant.Check(snapshot.Offset >= Start.Offset && snapshot.Offset <= EndOffset);

@@ -7,7 +7,7 @@ using LogCluster.Storage;
 
 namespace LogCluster.Replication.Quorum;
 
-/// <summary>Reads from batches what a quorum needs to know: offsets, epochs, and voter sets in control records.</summary>
+/// <summary>Extracts the offsets, epochs and voter sets that Raft needs from record batches.</summary>
 public static class QuorumBatches
 {
     /// <summary>
@@ -44,7 +44,7 @@ public static class QuorumBatches
         return bytes;
     }
 
-    /// <summary>All voter sets in the log, after that of the snapshot that the log starts after.</summary>
+    /// <summary>Builds the voter history from the voter set of the starting snapshot and all voter records in the log.</summary>
     public static VoterHistory ReadVoters(PartitionLog log, VoterSet configured, VoterSet? ofSnapshot, IQuorumRecordFormat format)
     {
         var history = new VoterHistory(configured, ofSnapshot);

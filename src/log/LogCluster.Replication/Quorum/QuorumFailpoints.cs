@@ -4,8 +4,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// The decisions on which safety rests, each a pure function. Production has this class alone; the simulator replaces single rules by
-/// bugs, to show that it would notice them.
+/// Failpoints that inject bugs into Raft. Each is a safety decision, written as a pure function. The defaults are the production behavior;
+/// the simulator overrides them to prove that its checks detect each bug.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class QuorumFailpoints : DivergenceFailpoints
@@ -13,20 +13,25 @@ internal class QuorumFailpoints : DivergenceFailpoints
 {
     public static readonly QuorumFailpoints None = new();
 
-    /// <summary>A voter votes only for a log that is as up to date as its own (Raft, 5.4.1).</summary>
+    /// <summary>Returns whether the candidate's log is at least as up to date as the voter's, as a vote requires (Raft, 5.4.1).</summary>
     public virtual bool IsUpToDate(OffsetAndEpoch candidate, OffsetAndEpoch own) => candidate.Reaches(own);
 
     /// <summary>
-    /// A voter that lost the end of its log still votes as if it had it, and does not campaign. Others may have counted on its copy.
+    /// Returns the log end from before a data loss, or null. Commits may have relied on the lost records, so the voter votes as if it still
+    /// had them, and does not campaign.
     /// </summary>
     public virtual OffsetAndEpoch? LostEnd(LogOutline log) => log.LostEnd;
 
-    /// <summary>A voter has one vote in each epoch, and none once the leader is known.</summary>
+    /// <summary>
+    /// Returns whether this voter may vote for the candidate. It has one vote per epoch, and none once the leader is known.
+    /// </summary>
     public virtual bool IsVoteFree(ElectionState election, ReplicaKey candidate) =>
         election.Leader == NodeId.None
         && (election.VotedFor == NodeId.None || new ReplicaKey(election.VotedFor, election.VotedForDirectory) == candidate);
 
-    /// <summary>A vote request is for one replica: the same node with another disk must not answer it (KIP-853).</summary>
+    /// <summary>
+    /// Returns whether a request is addressed to this replica. The same node with a different disk is a different replica (KIP-853).
+    /// </summary>
     public virtual bool IsAddressee(ReplicaKey addressed, ReplicaKey self) => addressed.Matches(self);
 
     public virtual bool IsElected(CampaignRole campaign) => campaign.GrantedCount >= campaign.Voters.MajorityCount;
@@ -35,21 +40,25 @@ internal class QuorumFailpoints : DivergenceFailpoints
     public virtual long MajorityOffset(IReadOnlyList<long> endOffsets, int majorityCount) =>
         endOffsets.OrderDescending().ElementAt(majorityCount - 1);
 
-    /// <summary>A leader commits older records only together with one of its own epoch (Raft, 5.4.2).</summary>
+    /// <summary>
+    /// Returns whether the log below the offset includes a record of the leader's epoch. Only then may older records be committed (Raft,
+    /// 5.4.2).
+    /// </summary>
     public virtual bool IsOfEpoch(long offset, long epochStartOffset) => offset > epochStartOffset;
 
-    /// <summary>The leader's own log counts as far as it is flushed.</summary>
+    /// <summary>Returns the offset that the leader itself contributes to the majority: its flushed offset.</summary>
     public virtual long OwnEndOffset(long flushedOffset, long endOffset) => flushedOffset;
 
     /// <summary>
-    /// The voter set may change when the previous change is committed, and so is a record of the leader's own epoch. Otherwise two sets
-    /// could have majorities without a common voter (KIP-853).
+    /// Returns whether the voter set may change: the previous change and a record of the leader's epoch must both be committed. Otherwise
+    /// two voter sets could have disjoint majorities (KIP-853).
     /// </summary>
     public virtual bool MayChangeVoters(long latestVotersOffset, long highWatermark, long epochStartOffset) =>
         latestVotersOffset < highWatermark && IsOfEpoch(highWatermark, epochStartOffset);
 
     /// <summary>
-    /// A leader does not lead on after a restart: it may have lost part of its log, and it does not know what the others have.
+    /// Returns whether a restarted leader resumes its leadership. It must not: it may have lost records, and it does not know its
+    /// followers' progress.
     /// </summary>
     public virtual bool LeadsAfterRestart(ElectionState election, ReplicaKey self) => false;
 }

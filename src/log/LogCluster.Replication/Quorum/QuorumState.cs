@@ -50,8 +50,8 @@ internal sealed class QuorumState(
     public bool IsVoter => Voters.Contains(Self);
 
     /// <summary>
-    /// Voters may campaign, and so may one whose removal is not known to be committed: it may be the only replica left with the whole log.
-    /// Its own vote counts only if it is a voter (Ongaro's dissertation, 4.2.2). A replica that lost records must not lead.
+    /// Whether this replica may start an election. Voters may, unless they have lost records. So may a replica whose removal is not known
+    /// to be committed, because it may have the only complete log. Its own vote then does not count (Ongaro's dissertation, 4.2.2).
     /// </summary>
     public bool MayCampaign =>
         Failpoints.LostEnd(Log) is null
@@ -61,12 +61,12 @@ internal sealed class QuorumState(
 
     public LeaderEpoch Epoch => Election.Epoch;
 
-    /// <summary>The leader of the epoch as this replica tells others; none after it resigned.</summary>
+    /// <summary>The leader that this replica reports to others; <c>NodeId.None</c> after it has resigned.</summary>
     public NodeId KnownLeader => Role is ResignedRole ? NodeId.None : Election.Leader;
 
     public Role Role { get; private set; } = new UnattachedRole(long.MaxValue, new FetchLoop(long.MaxValue));
 
-    /// <summary>Everything below it is committed; -1 when nothing is known yet.</summary>
+    /// <summary>The offset below which all records are committed; -1 if unknown.</summary>
     public long HighWatermark { get; private set; } = -1;
 
     /// <summary>The offset up to which this log is flushed.</summary>
@@ -141,7 +141,7 @@ internal sealed class QuorumState(
         );
     }
 
-    /// <summary>The candidate cannot win any more, and backs off before its next campaign.</summary>
+    /// <summary>Ends a lost election, and backs off before the next campaign.</summary>
     public void LoseElection(long monotonicMs)
     {
         Invariant.Check(Role is CampaignRole { IsPreVote: false });
@@ -166,7 +166,7 @@ internal sealed class QuorumState(
     public void BecomeResigned(IReadOnlyList<ReplicaKey> successors, long monotonicMs) =>
         Enter(Election, new ResignedRole(ElectionDeadline(monotonicMs), successors));
 
-    /// <summary>Leads on after a restart; only an injected bug does that.</summary>
+    /// <summary>Resumes leadership after a restart. Only an injected bug causes this.</summary>
     public void ResumeLeading(long monotonicMs) => Enter(Election, new LeaderRole(Log.EndOffset, monotonicMs));
 
     private void Enter(ElectionState election, Role role)

@@ -17,7 +17,9 @@ public sealed record QuorumView(
     IReadOnlyList<QuorumView.Replica> Replicas
 )
 {
-    /// <summary>The replica leads, or the leader answers its fetches. <see cref="Leader"/> may be dead otherwise.</summary>
+    /// <summary>
+    /// True if this replica is the leader, or the leader responds to its fetches. Otherwise <see cref="Leader"/> may be down.
+    /// </summary>
     public bool HasLeaderContact { get; init; }
 
     /// <summary>The progress of a replica. Times are milliseconds of the wall clock, -1 for never.</summary>

@@ -10,15 +10,15 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// Runs a <see cref="RaftNode"/> on a real log: carries out its outputs in order, wakes it at its deadlines, and offers the log to state
-/// machines as an <see cref="IReplicatedLog"/>. Thread-safe: one lock orders everything, including disk operations. Only a leader's flushes
-/// run outside, beside the fetches of its followers. When the disk fails, this replica leaves the quorum (<see cref="Failed"/>).
+/// Runs a <see cref="RaftNode"/> on a real log: executes its outputs in order, wakes it at its deadlines, and exposes the log as an
+/// <see cref="IReplicatedLog"/>. Thread-safe: one lock serializes everything, including disk I/O. Only a leader's flushes run outside the
+/// lock, concurrently with follower fetches. If the disk fails, this replica leaves the quorum (<see cref="Failed"/>).
 /// </summary>
 public sealed class RaftDriver : IReplicatedLog, IDisposable
 {
     /// <summary>
-    /// The largest step of the epoch that a message may cause. No cluster holds so many elections while a node is away. After the last
-    /// epoch there could be no other.
+    /// The largest epoch increase that a request may cause, so that a bad request cannot exhaust the epoch range. No cluster holds this
+    /// many elections while a node is offline.
     /// </summary>
     private const int EpochLeapMax = 1 << 24;
 
@@ -35,7 +35,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private readonly ITimer _timer;
     private readonly TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Counts the changes that a waiting fetch must see: log end, high watermark, leader.</summary>
+    /// <summary>Wakes waiting fetches when the log end offset, the high watermark or the leader changes.</summary>
     private readonly AsyncSignal _changes;
     private readonly long _startedAt;
     private readonly List<RaftRequest> _toSend = [];
@@ -106,7 +106,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// <summary>The node id and the directory id of this replica.</summary>
     public ReplicaKey Self => _node.Self;
 
-    /// <summary>The voters in force, committed or not.</summary>
+    /// <summary>The latest voter set, which applies even before it is committed.</summary>
     public VoterSet Voters
     {
         get
@@ -133,7 +133,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
 
     public SnapshotTransfers SnapshotTransfers { get; }
 
-    /// <summary>Counts changes of leader, role and epoch.</summary>
+    /// <summary>Signals each change of leader, role or epoch.</summary>
     public AsyncSignal LeadershipChanges { get; }
 
     /// <summary>Fails when the disk failed and this replica left the quorum; never completes otherwise.</summary>
@@ -156,8 +156,8 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         });
 
     /// <summary>
-    /// Answers another replica. A fetch that finds nothing new is held for up to <paramref name="wait"/>; one that finds something
-    /// gets about <paramref name="bytesMax"/> of it. Null when this replica has stopped, and for a request whose epoch cannot be true.
+    /// Handles a request from another replica. A fetch waits up to <paramref name="wait"/> for new data, and returns about
+    /// <paramref name="bytesMax"/> of records. Returns null if this replica has stopped, or the request's epoch is implausibly high.
     /// </summary>
     public async ValueTask<RaftReply?> HandleAsync(RaftRequest request, TimeSpan wait, int bytesMax)
     {
@@ -463,7 +463,8 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         });
 
     /// <summary>
-    /// All records of the batch get the same timestamp: Kafka's controllers fail on a batch of the metadata log whose timestamps differ.
+    /// Appends a control batch. All its records share one timestamp, because Kafka controllers fail on a metadata batch whose timestamps
+    /// differ.
     /// </summary>
     private void AppendControl(LeaderEpoch epoch, Action<RecordBatchBuilder, long> fill)
     {

@@ -12,10 +12,10 @@ namespace LogCluster.Replication.Quorum;
 /// <param name="RequestId">A response has the id of its request.</param>
 public abstract record RaftMessage(ReplicaKey From, ReplicaKey To, long RequestId);
 
-/// <summary>Every request has the epoch that its sender knows.</summary>
+/// <summary>A Raft request, which carries the sender's current epoch.</summary>
 public abstract record RaftRequest(ReplicaKey From, ReplicaKey To, long RequestId, LeaderEpoch Epoch) : RaftMessage(From, To, RequestId);
 
-/// <summary>Every response has the epoch and the leader that its sender knows.</summary>
+/// <summary>A Raft response, which carries the sender's current epoch and known leader.</summary>
 public abstract record RaftResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftMessage(From, To, RequestId);
 
@@ -35,14 +35,17 @@ public sealed record RaftVoteResponse(
     bool IsPreVote
 ) : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
 
-/// <summary>The leader of a new epoch announces itself to the voters.</summary>
+/// <summary>Announces the leader of a new epoch to a voter (BeginQuorumEpoch).</summary>
 public sealed record BeginEpochRequest(ReplicaKey From, ReplicaKey To, long RequestId, LeaderEpoch Epoch)
     : RaftRequest(From, To, RequestId, Epoch);
 
 public sealed record BeginEpochResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
 
-/// <summary>A leader resigns. The first of <paramref name="Successors"/> has the longest log and campaigns at once.</summary>
+/// <summary>
+/// Announces the leader's resignation (EndQuorumEpoch). The first of <paramref name="Successors"/> has the longest log and campaigns
+/// immediately.
+/// </summary>
 public sealed record EndEpochRequest(
     ReplicaKey From,
     ReplicaKey To,
@@ -54,7 +57,7 @@ public sealed record EndEpochRequest(
 public sealed record EndEpochResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader);
 
-/// <summary>A replica fetches the records after its log, and so acknowledges everything before.</summary>
+/// <summary>Requests the records from the replica's log end offset on, and thereby acknowledges all earlier records.</summary>
 /// <param name="End">The end of its log: the offset to fetch and the epoch of the record before it.</param>
 /// <param name="HighWatermark">As the replica knows it; -1 when it knows none (KIP-1166).</param>
 public sealed record RaftFetchRequest(
@@ -86,7 +89,7 @@ public sealed record RaftFetchResponse(ReplicaKey From, ReplicaKey To, long Requ
     public IReadOnlyList<RaftBatch> Batches { get; init; } = [];
 }
 
-/// <summary>A record batch on its way into the log. Only the driver looks into its bytes.</summary>
+/// <summary>A fetched record batch to append. Only the driver interprets its bytes.</summary>
 /// <param name="Voters">The last voter set among its control records, with the offset of its record; null when it has none.</param>
 public sealed record RaftBatch(
     long BaseOffset,

@@ -5,10 +5,10 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// One replica of a quorum as a plain object: messages, the time and the results of disk operations go in, an ordered list of
-/// <see cref="RaftOutput"/> comes out. It has no clock, disk, network or lock. After every call the caller carries out the outputs in
-/// order, and the next call relies on them. Times are milliseconds of a monotonic clock.
-/// <para>Follows KIP-595 (Raft by pull), KIP-630 (snapshots), KIP-853 (voters in the log) and KIP-996 (pre-vote).</para>
+/// The pure Raft state machine of one quorum replica. Its inputs are messages, the time and disk results; its output is an ordered list of
+/// <see cref="RaftOutput"/>. It uses no clock, disk, network or lock. The caller must execute all outputs in order before the next call.
+/// Times are milliseconds on the monotonic clock.
+/// <para>Follows KIP-595 (pull-based Raft), KIP-630 (snapshots), KIP-853 (dynamic voters) and KIP-996 (pre-vote).</para>
 /// </summary>
 public sealed class RaftNode
 {
@@ -18,7 +18,7 @@ public sealed class RaftNode
     private readonly VoterChanges _changes;
 
     /// <param name="self">This replica.</param>
-    /// <param name="election">As last persisted.</param>
+    /// <param name="election">The last persisted election state.</param>
     /// <param name="log">The log as it is on disk; from now on only outputs of this node change it.</param>
     /// <param name="voters">The voter sets in that log.</param>
     public RaftNode(ReplicaKey self, RaftOptions options, ElectionState election, LogOutline log, VoterHistory voters, Random random)
@@ -60,15 +60,15 @@ public sealed class RaftNode
     /// <inheritdoc cref="LogOutline.LostEnd"/>
     public OffsetAndEpoch? LostEnd => _state.Log.LostEnd;
 
-    /// <summary>The flushed part of the log: what this replica has acknowledged, or may acknowledge.</summary>
+    /// <summary>The end of the flushed log, up to which this replica may acknowledge records.</summary>
     public OffsetAndEpoch FlushedEnd => new(_state.FlushedOffset, _state.Log.EpochBefore(_state.FlushedOffset));
 
-    /// <summary>Everything below it is committed; -1 when it is not known.</summary>
+    /// <summary>The offset below which all records are committed; -1 if unknown.</summary>
     public long HighWatermark => _state.HighWatermark;
 
     public long EndOffset => _state.Log.EndOffset;
 
-    /// <summary>The voters in force, committed or not.</summary>
+    /// <summary>The latest voter set, which applies even before it is committed.</summary>
     public VoterSet Voters => _state.Voters;
 
     /// <summary>When <see cref="Tick"/> is due.</summary>
@@ -212,8 +212,8 @@ public sealed class RaftNode
     }
 
     /// <summary>
-    /// The caller has appended records to the log as the leader of this epoch; an output asks for the flush. Returns false when this node
-    /// does not lead: then nothing may be appended.
+    /// Registers records that the caller appended as leader, and emits a flush output. Returns false if this node is not the leader, in
+    /// which case nothing may be appended.
     /// </summary>
     public bool TryAppend(int recordCount)
     {
@@ -225,7 +225,7 @@ public sealed class RaftNode
         return true;
     }
 
-    /// <summary>The log is flushed up to here.</summary>
+    /// <summary>Records that the log is flushed up to an offset. On the leader, this may advance the high watermark.</summary>
     public void OnFlushed(long endOffset, long monotonicMs)
     {
         _state.FlushedOffset = Math.Max(_state.FlushedOffset, Math.Min(endOffset, EndOffset));
@@ -236,7 +236,7 @@ public sealed class RaftNode
         Proceed(monotonicMs);
     }
 
-    /// <summary>A leader that was removed from the voters leads until its removal is committed.</summary>
+    /// <summary>Resigns once this leader's removal from the voter set is committed.</summary>
     private void ResignIfRemoved(long monotonicMs)
     {
         if (_state.Role is LeaderRole leader && !IsVoter && HighWatermark > _state.VoterHistory.LatestOffset)
@@ -246,7 +246,10 @@ public sealed class RaftNode
     /// <summary>True while this node still needs the snapshot. To be checked before the snapshot replaces the log.</summary>
     public bool IsInstalling(OffsetAndEpoch snapshot) => _state.Role is FollowerRole follower && follower.InstallingSnapshot == snapshot;
 
-    /// <summary>The snapshot is durable and has replaced the log. Its voters are in force, or the configured ones if it has none.</summary>
+    /// <summary>
+    /// Resumes fetching after a durable snapshot has replaced the log. The snapshot's voters apply, or the configured voters if it has
+    /// none.
+    /// </summary>
     public void OnSnapshotInstalled(OffsetAndEpoch snapshot, VoterSet? voters, long monotonicMs)
     {
         Invariant.Check(snapshot.Offset >= HighWatermark);
@@ -258,7 +261,7 @@ public sealed class RaftNode
         Proceed(monotonicMs);
     }
 
-    /// <summary>The snapshot could not be fetched. The next fetch asks the leader again.</summary>
+    /// <summary>Abandons a failed snapshot download, and retries the fetch after a backoff.</summary>
     public void OnSnapshotFailed(long monotonicMs)
     {
         EndInstallation(monotonicMs + _state.Options.RetryBackoffMs);
@@ -280,14 +283,14 @@ public sealed class RaftNode
         }
     }
 
-    /// <summary>The leader sent a part of the snapshot, so it is alive.</summary>
+    /// <summary>Extends the fetch deadline, because a snapshot chunk proves that the leader is alive.</summary>
     public void OnSnapshotProgress(long monotonicMs)
     {
         if (_state.Role is FollowerRole { InstallingSnapshot: not null } follower)
             follower.FetchDeadlineMs = monotonicMs + _state.Options.FetchTimeoutMs;
     }
 
-    /// <summary>A replica fetches a part of a snapshot from this leader, so it is alive.</summary>
+    /// <summary>Counts a replica's FetchSnapshot request as contact for the leader's quorum check.</summary>
     public void OnSnapshotFetch(ReplicaKey replica, long monotonicMs)
     {
         if (_state.Role is not LeaderRole leader || replica.Id == NodeId.None)
@@ -299,7 +302,7 @@ public sealed class RaftNode
     /// <summary>The voter set that a snapshot up to this offset must contain; null under kraft.version 0.</summary>
     public VoterSet? RecordedVotersAt(long endOffset) => _state.VoterHistory.RecordedAt(endOffset);
 
-    /// <summary>The log deleted the records that this snapshot covers.</summary>
+    /// <summary>Updates the log outline and voter history after the records that this snapshot covers were deleted.</summary>
     public void OnLogStartAdvanced(OffsetAndEpoch snapshot)
     {
         Invariant.Check(snapshot.Offset <= HighWatermark);
@@ -307,14 +310,14 @@ public sealed class RaftNode
         _state.VoterHistory.ForgetBelow(snapshot.Offset);
     }
 
-    /// <summary>A connection to the node broke or could not be made.</summary>
+    /// <summary>Handles a broken connection or a failed connection attempt to a node.</summary>
     public void OnUnreachable(NodeId node, long monotonicMs)
     {
         _fetches.OnUnreachable(node, monotonicMs);
         Proceed(monotonicMs);
     }
 
-    /// <summary>Resigns in order, so that another voter can take over at once.</summary>
+    /// <summary>Resigns gracefully, so that another voter can take over immediately.</summary>
     public void Resign(long monotonicMs)
     {
         if (_state.Role is LeaderRole leader)
@@ -344,6 +347,6 @@ public sealed class RaftNode
             ]
             : [];
 
-    /// <summary>The next step to carry out; false when there is none.</summary>
+    /// <summary>Dequeues the next output for the driver to execute. Returns false if there is none.</summary>
     public bool TryTakeOutput([MaybeNullWhen(false)] out RaftOutput output) => _state.TryTakeOutput(out output);
 }

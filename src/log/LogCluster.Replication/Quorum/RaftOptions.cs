@@ -18,8 +18,8 @@ public sealed record RaftOptions
     public int RequestTimeoutMs { get; init; } = 2_000;
 
     /// <summary>
-    /// When the connection to the leader broke and cannot be made again, a follower campaigns after once to twice this time, long before
-    /// the fetch timeout: a process that died closes its connections, a slow one does not.
+    /// A follower that cannot connect to its leader campaigns after one to two times this delay. It can be much shorter than the fetch
+    /// timeout, because a dead process closes its connections and a slow one does not.
     /// </summary>
     public int UnreachableGraceMs { get; init; } = 200;
 

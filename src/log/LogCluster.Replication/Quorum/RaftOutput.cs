@@ -4,8 +4,8 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// A step that <see cref="RaftNode"/> wants carried out. The driver carries them out in order, one after the other: a message must not
-/// leave before what it promises is durable.
+/// An action that <see cref="RaftNode"/> requires from its driver. The driver executes outputs in order, so that a message is sent only
+/// after the state that it depends on is durable.
 /// </summary>
 public abstract record RaftOutput
 {

@@ -9,11 +9,13 @@ namespace LogCluster.Replication.Quorum;
 /// </summary>
 internal abstract class Role
 {
-    /// <summary>When the role has to act by itself, in milliseconds of a monotonic clock.</summary>
+    /// <summary>When the role's next timeout expires, in milliseconds on the monotonic clock.</summary>
     public abstract long DeadlineMs { get; }
 }
 
-/// <summary>Knows an epoch but not its leader, and looks for it. A voter campaigns at <see cref="ElectionDeadlineMs"/>.</summary>
+/// <summary>
+/// The role of a replica that knows the epoch but is still discovering its leader. A voter campaigns at <see cref="ElectionDeadlineMs"/>.
+/// </summary>
 internal sealed class UnattachedRole(long electionDeadlineMs, FetchLoop fetch) : Role
 {
     public long ElectionDeadlineMs { get; set; } = electionDeadlineMs;
@@ -23,7 +25,9 @@ internal sealed class UnattachedRole(long electionDeadlineMs, FetchLoop fetch) :
     public override long DeadlineMs => Math.Min(ElectionDeadlineMs, Fetch.DeadlineMs);
 }
 
-/// <summary>Follows the leader of the epoch. A voter without a response until <see cref="FetchDeadlineMs"/> campaigns.</summary>
+/// <summary>
+/// The role of a replica that fetches from a known leader. A voter campaigns if no response arrives by <see cref="FetchDeadlineMs"/>.
+/// </summary>
 internal sealed class FollowerRole(NodeId leader, long fetchDeadlineMs, long nextFetchMs) : Role
 {
     public NodeId Leader { get; } = leader;
@@ -35,7 +39,7 @@ internal sealed class FollowerRole(NodeId leader, long fetchDeadlineMs, long nex
     /// <summary>The leader has responded and is still reachable, so this follower rejects pre-votes (KIP-996).</summary>
     public bool HasLeaderContact { get; set; }
 
-    /// <summary>The leader does not respond, so this observer asks any voter who leads.</summary>
+    /// <summary>True if the leader is unresponsive, so that this observer queries the voters for the current leader.</summary>
     public bool IsLookingForLeader { get; set; }
 
     /// <summary>The snapshot being fetched. No records are fetched meanwhile.</summary>
@@ -47,7 +51,7 @@ internal sealed class FollowerRole(NodeId leader, long fetchDeadlineMs, long nex
 /// <summary>Paces the fetches of a follower: at most one at a time, with a timeout, and a pause before the next.</summary>
 internal sealed class FetchLoop(long nextFetchMs)
 {
-    /// <summary>The open fetch; null between two fetches.</summary>
+    /// <summary>The id of the in-flight fetch; null between fetches.</summary>
     public long? RequestId { get; private set; }
 
     /// <summary>When the next fetch is due, or the open one times out.</summary>
@@ -56,14 +60,14 @@ internal sealed class FetchLoop(long nextFetchMs)
     public void OnSent(long requestId, long timeoutAtMs) => (RequestId, DeadlineMs) = (requestId, timeoutAtMs);
 
     /// <summary>
-    /// The open fetch has ended; the next one is due at <paramref name="nextFetchMs"/>, never at <see cref="long.MaxValue"/>.
+    /// Ends the in-flight fetch and schedules the next for <paramref name="nextFetchMs"/>; <see cref="long.MaxValue"/> means never.
     /// </summary>
     public void OnEnded(long nextFetchMs) => (RequestId, DeadlineMs) = (null, nextFetchMs);
 }
 
 /// <summary>
-/// Asks the voters whether they would vote for this replica (prospective, KIP-996), or for their vote (candidate). The voters in force at
-/// the start of the campaign decide it.
+/// The role of a replica that requests pre-votes (prospective, KIP-996) or votes (candidate). The voter set at the start of the campaign
+/// decides the outcome.
 /// </summary>
 internal sealed class CampaignRole(bool isPreVote, VoterSet voters, long deadlineMs) : Role
 {
@@ -89,7 +93,7 @@ internal sealed class CampaignRole(bool isPreVote, VoterSet voters, long deadlin
     }
 }
 
-/// <summary>Leads the epoch: the progress of every replica that fetches, and the deadline by which a majority must have fetched.</summary>
+/// <summary>The leader role. Tracks each replica's progress, and the deadline by which a majority must have fetched.</summary>
 internal sealed class LeaderRole(long epochStartOffset, long monotonicMs) : Role
 {
     private readonly SortedDictionary<ReplicaKey, ReplicaProgress> _replicas = [];
@@ -142,8 +146,8 @@ internal sealed class LeaderRole(long epochStartOffset, long monotonicMs) : Role
 }
 
 /// <summary>
-/// Led this epoch and does not any more: it resigned, or it was restarted and does not know which records the others have. It gives no vote
-/// in this epoch, and campaigns if no other voter does.
+/// The role of this epoch's former leader, which resigned, or restarted and lost track of its followers' progress. It grants no vote in
+/// this epoch, and campaigns if no other voter does.
 /// </summary>
 internal sealed class ResignedRole(long electionDeadlineMs, IReadOnlyList<ReplicaKey> successors) : Role
 {

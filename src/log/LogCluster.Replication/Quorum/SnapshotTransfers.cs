@@ -21,7 +21,7 @@ public sealed class SnapshotTransfers
     internal SnapshotTransfers(RaftDriver raft, PartitionLog log, SnapshotStore snapshots, LogEndFile logEnd, SnapshotDownload download) =>
         (_raft, _log, _snapshots, _logEnd, _download) = (raft, log, snapshots, logEnd, download);
 
-    /// <summary>Replaces an installation that is in progress. Under the lock of the driver.</summary>
+    /// <summary>Starts installing a snapshot, and supersedes any installation in progress. Requires the driver's lock.</summary>
     internal void BeginInstall(RaftOutput.InstallSnapshot install, LeaderEpoch epoch) => _ = InstallAsync(install, epoch, ++_installations);
 
     /// <summary>

@@ -8,17 +8,18 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Replication.Quorum;
 
 /// <summary>
-/// One replica of a quorum whose majority is lost permanently, while its node is stopped. <see cref="KeepOnly"/> lets the log continue
-/// without the others. Records that only they had are lost.
+/// Recovers a quorum that has permanently lost its majority, from the log of one stopped node. <see cref="KeepOnly"/> makes this replica
+/// the only voter. Records that only the other voters stored are lost.
 /// </summary>
 public sealed class SurvivingReplica
 {
     /// <summary>
-    /// The lost voters may have held elections without this replica. Their epochs must not come again: brokers may have records of them.
+    /// The number of epochs to skip. The lost voters may have held elections without this replica, and brokers may have records of those
+    /// epochs, so they must not be reused.
     /// </summary>
     private const int EpochLeap = 1_000;
 
-    /// <summary>Readers hold one batch in memory.</summary>
+    /// <summary>The target batch size, which is limited because readers load a whole batch into memory.</summary>
     private static int BatchBytes => Knob.Of(256 << 10);
 
     private readonly PartitionLog _log;
@@ -28,15 +29,15 @@ public sealed class SurvivingReplica
     private SurvivingReplica(PartitionLog log, IQuorumRecordFormat format, VoterSet voters, OffsetAndEpoch end, LeaderEpoch latestEpoch) =>
         (_log, _format, Voters, End, _latestEpoch) = (log, format, voters, end, latestEpoch);
 
-    /// <summary>The voters that the log names; none if the configuration does.</summary>
+    /// <summary>The voter set stored in the log; empty if the voters are statically configured.</summary>
     public VoterSet Voters { get; }
 
     /// <summary>The end of this replica's log. Of several replicas, the one with the highest end has the most records.</summary>
     public OffsetAndEpoch End { get; }
 
     /// <summary>
-    /// Reads what a stopped node has of the metadata log. Throws <see cref="InvalidDataException"/> with one plain sentence for a log that
-    /// is damaged or has lost records.
+    /// Loads a stopped node's metadata log. Throws <see cref="InvalidDataException"/> with a one-sentence message if the log is corrupt or
+    /// has lost records.
     /// </summary>
     public static SurvivingReplica Read(PartitionLog log, SnapshotStore snapshots, IDisk disk, IQuorumRecordFormat format, long wallClockMs)
     {

@@ -13,8 +13,8 @@ internal sealed class VoterChanges(QuorumState state)
     private int ActiveMs => state.Options.FetchTimeoutMs;
 
     /// <summary>
-    /// NOT_LEADER_OR_FOLLOWER, DUPLICATE_VOTER, or REQUEST_TIMED_OUT while another change is not committed or the replica has not caught
-    /// up; the caller may retry. Without an error the change is in the log, and in force.
+    /// Adds a voter; the change takes effect as soon as it is appended. Errors: NOT_LEADER_OR_FOLLOWER, DUPLICATE_VOTER, and the retriable
+    /// REQUEST_TIMED_OUT while another change is uncommitted or the replica has not caught up.
     /// </summary>
     public ErrorCode TryAdd(Voter voter, long monotonicMs)
     {
@@ -48,8 +48,8 @@ internal sealed class VoterChanges(QuorumState state)
     }
 
     /// <summary>
-    /// Changes the endpoints or versions of a voter. Errors as of <see cref="TryRemove"/>, and INVALID_REQUEST, as in Kafka, for a voter
-    /// that does not support the current kraft.version. Under kraft.version 0 nothing is written: the leader remembers the voter for
+    /// Changes the endpoints or versions of a voter. Returns the errors of <see cref="TryRemove"/>, and INVALID_REQUEST, as in Kafka, for a
+    /// voter that does not support the current kraft.version. Under kraft.version 0 nothing is written: the leader remembers the voter for
     /// <see cref="TryUpgrade"/>.
     /// </summary>
     public ErrorCode TryUpdate(Voter voter)
@@ -69,7 +69,7 @@ internal sealed class VoterChanges(QuorumState state)
 
     /// <summary>
     /// Upgrades from kraft.version 0 to 1: writes the version and the voters into the log, in one batch. The voters are the same nodes, now
-    /// with directory ids, so a majority of one set is a majority of the other. Errors as of <see cref="TryAdd"/>, and
+    /// with directory ids, so a majority of one set is a majority of the other. Returns the errors of <see cref="TryAdd"/>, and
     /// INVALID_UPDATE_VERSION while a voter has not reported to this leader, or does not support the version. With
     /// <paramref name="isDryRun"/> it only checks.
     /// </summary>

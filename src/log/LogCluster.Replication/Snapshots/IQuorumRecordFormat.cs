@@ -9,7 +9,7 @@ namespace LogCluster.Replication.Snapshots;
 /// </summary>
 public interface IQuorumRecordFormat
 {
-    /// <summary>The first record of an epoch (LeaderChangeMessage).</summary>
+    /// <summary>Appends the LeaderChangeMessage that starts an epoch.</summary>
     void AppendLeaderChange(
         RecordBatchBuilder batch,
         long wallClockMs,
@@ -18,7 +18,7 @@ public interface IQuorumRecordFormat
         IReadOnlyList<ReplicaKey> granting
     );
 
-    /// <summary>The version of the quorum (KRaftVersionRecord), 1: the voters are in the log.</summary>
+    /// <summary>Appends a KRaftVersionRecord with version 1, which means that the log stores the voter set.</summary>
     void AppendVersion(RecordBatchBuilder batch, long wallClockMs);
 
     void AppendVoters(RecordBatchBuilder batch, long wallClockMs, VoterSet voters);
@@ -26,12 +26,10 @@ public interface IQuorumRecordFormat
     /// <summary>Reads a VotersRecord; throws <see cref="InvalidDataException"/> for other bytes.</summary>
     VoterSet ReadVoters(ReadOnlySpan<byte> value);
 
-    /// <summary>
-    /// The first record of a snapshot (SnapshotHeaderRecord), with the timestamp of the last batch that the snapshot covers.
-    /// </summary>
+    /// <summary>Appends the SnapshotHeaderRecord that starts a snapshot, with the timestamp of the last batch that it covers.</summary>
     void AppendSnapshotHeader(RecordBatchBuilder batch, long wallClockMs, long lastLogTimestampMs);
 
-    /// <summary>The last record of a snapshot (SnapshotFooterRecord).</summary>
+    /// <summary>Appends the SnapshotFooterRecord that ends a snapshot.</summary>
     void AppendSnapshotFooter(RecordBatchBuilder batch, long wallClockMs);
 
     /// <summary>The timestamp in a SnapshotHeaderRecord; throws <see cref="InvalidDataException"/> for other bytes.</summary>

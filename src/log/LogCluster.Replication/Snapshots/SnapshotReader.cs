@@ -38,10 +38,10 @@ public sealed class SnapshotReader : IDisposable
 
     public OffsetAndEpoch Id { get; }
 
-    /// <summary>Known after the first <see cref="MoveNext"/>.</summary>
+    /// <summary>The timestamp of the last batch that the snapshot covers. Available after the first <see cref="MoveNext"/>.</summary>
     public long LastLogTimestampMs => _lastLogTimestampMs ?? 0;
 
-    /// <summary>Known after the first <see cref="MoveNext"/>; null when the snapshot has none.</summary>
+    /// <summary>The snapshot's voter set, or null if it has none. Available after the first <see cref="MoveNext"/>.</summary>
     public VoterSet? Voters { get; private set; }
 
     /// <summary>Moves to the next batch of records; false at the end of a complete snapshot.</summary>

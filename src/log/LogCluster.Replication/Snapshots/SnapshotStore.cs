@@ -23,7 +23,8 @@ public sealed class SnapshotStore
         (_disk, _directory, _format) = (disk, directory, format);
 
     /// <summary>
-    /// Verifies the whole newest snapshot, and reads the headers of the others. <paramref name="directory"/> is that of the log.
+    /// Opens the snapshots in the log's <paramref name="directory"/>. Verifies the newest snapshot fully, and reads only the headers of the
+    /// others.
     /// </summary>
     public static SnapshotStore Open(IDisk disk, string directory, IQuorumRecordFormat format)
     {
@@ -32,7 +33,7 @@ public sealed class SnapshotStore
         return store;
     }
 
-    /// <summary>Ascending.</summary>
+    /// <summary>All complete snapshots, in ascending offset order.</summary>
     public IReadOnlyList<SnapshotInfo> All
     {
         get
@@ -44,7 +45,7 @@ public sealed class SnapshotStore
 
     public SnapshotInfo? Newest => All is [.., var newest] ? newest : null;
 
-    /// <summary>One sentence for each damaged file that was renamed at opening.</summary>
+    /// <summary>An error message for each corrupt snapshot that was renamed when the store opened.</summary>
     public IReadOnlyList<string> SetAside { get; private set; } = [];
 
     public SnapshotInfo? Find(OffsetAndEpoch id) => All.FirstOrDefault(snapshot => snapshot.Id == id);
@@ -136,8 +137,8 @@ public sealed class SnapshotStore
     }
 
     /// <summary>
-    /// Bytes from <paramref name="position"/> on, at most <paramref name="bytesMax"/>. Throws <see cref="IOException"/> when the snapshot
-    /// was deleted meanwhile.
+    /// Reads up to <paramref name="bytesMax"/> bytes of a snapshot, starting at <paramref name="position"/>. Throws
+    /// <see cref="IOException"/> if the snapshot has been deleted.
     /// </summary>
     internal byte[] ReadBytes(SnapshotInfo snapshot, long position, int bytesMax)
     {

@@ -11,7 +11,7 @@ namespace LogCluster.Replication.Snapshots;
 /// </summary>
 public sealed class SnapshotWriter : IDisposable
 {
-    /// <summary>Readers hold one batch in memory. Kafka writes up to 8 MiB.</summary>
+    /// <summary>The batch size limit, because readers load a whole batch into memory. Kafka writes up to 8 MiB.</summary>
     private static int BatchBytesMax => Knob.Of(256 << 10);
 
     private readonly SnapshotPart _part;
@@ -95,8 +95,8 @@ public sealed class SnapshotWriter : IDisposable
 }
 
 /// <summary>
-/// The file of a snapshot that is not complete yet, under a name that the next start deletes. Not thread-safe. The owner lets the store
-/// adopt it, or disposes it, which deletes the file.
+/// The temporary file of an incomplete snapshot, which the next startup deletes. Not thread-safe. The owner either passes it to the store,
+/// or disposes it to delete the file.
 /// </summary>
 internal sealed class SnapshotPart : IDisposable
 {
@@ -128,7 +128,8 @@ internal sealed class SnapshotPart : IDisposable
     }
 
     /// <summary>
-    /// Ends the writing, and reads the file back: it will replace records of the log. The content is durable on return, the name is not.
+    /// Flushes the file and verifies it by reading it back, because it will replace log records. On return the content is durable, but the
+    /// directory entry is not.
     /// </summary>
     public void Finish()
     {
@@ -152,7 +153,7 @@ internal sealed class SnapshotPart : IDisposable
         }
         catch (IOException)
         {
-            // The next start deletes it.
+            // The next startup deletes it.
         }
     }
 }

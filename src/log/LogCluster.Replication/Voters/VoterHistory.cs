@@ -3,10 +3,10 @@ using LogCluster.Core;
 namespace LogCluster.Replication.Voters;
 
 /// <summary>
-/// The voter sets in a log, with the offsets of their records. A set is in force as soon as it is in the log, committed or not (KIP-853);
-/// truncation undoes it. Before the first record, the set of the snapshot or of the configuration is in force.
+/// The voter sets in a log, with the offsets of their records. A set is in effect as soon as it is in the log, committed or not (KIP-853);
+/// truncation undoes it. Before the first record, the set of the snapshot or of the configuration is in effect.
 /// </summary>
-/// <param name="configured">In force as long as neither the log nor a snapshot has a voter set.</param>
+/// <param name="configured">The configured voter set, which applies until the log or a snapshot contains one.</param>
 /// <param name="ofSnapshot">The set of the snapshot that the log starts after; null when it has none.</param>
 public sealed class VoterHistory(VoterSet configured, VoterSet? ofSnapshot = null)
 {
@@ -23,7 +23,7 @@ public sealed class VoterHistory(VoterSet configured, VoterSet? ofSnapshot = nul
     /// <summary>The set that <see cref="Latest"/> replaced.</summary>
     public VoterSet Previous => _sets.Count > 1 ? _sets[^2].Voters : Initial;
 
-    /// <summary>The set in force for a log that ends at <paramref name="endOffset"/>.</summary>
+    /// <summary>The set in effect for a log that ends at <paramref name="endOffset"/>.</summary>
     public VoterSet At(long endOffset) => RecordedAt(endOffset) ?? configured;
 
     /// <summary>The set that a snapshot of this offset must contain; null under kraft.version 0.</summary>
@@ -49,7 +49,7 @@ public sealed class VoterHistory(VoterSet configured, VoterSet? ofSnapshot = nul
         _sets.RemoveAll(set => set.Offset < offset);
     }
 
-    /// <summary>A snapshot with these voters has replaced the log.</summary>
+    /// <summary>Resets the history to the voter set of a snapshot that has replaced the log.</summary>
     public void Restart(VoterSet? voters)
     {
         _sets.Clear();
