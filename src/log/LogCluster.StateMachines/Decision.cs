@@ -9,8 +9,8 @@ namespace LogCluster.StateMachines;
 public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Records, TReply Reply)
 {
     /// <summary>
-    /// The high watermark that the reply waits for: the end of the last change to any object that the command read. Null stands for
-    /// everything that the machine has applied. A decision with records always waits for its own records.
+    /// The high watermark that the reply waits for: the end offset of the last change to any object that the command read. If null, it
+    /// waits for all applied records. A decision with records always waits for those records.
     /// </summary>
     public long? DependsOnOffset { get; init; }
 
@@ -36,11 +36,11 @@ public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Record
     /// <summary>A reply without records.</summary>
     public static implicit operator Decision<TReply>(TReply reply) => new([], reply);
 
-    /// <summary>What the host carries out.</summary>
+    /// <summary>This decision without its typed reply, for the host to execute.</summary>
     internal Decision WithoutReply => new(Records, DependsOnOffset, Deferred, Resolved, Transaction, Committed);
 }
 
-/// <summary>A decision without its reply, as the host carries it out.</summary>
+/// <summary>The untyped part of a decision, which the host executes: everything except the reply.</summary>
 internal readonly record struct Decision(
     IReadOnlyList<StateRecord> Records,
     long? DependsOnOffset,
@@ -59,24 +59,24 @@ public readonly record struct TransactionPart(long ProducerId, short ProducerEpo
 /// <summary>A record that a command decides to write: a key and a value, either of which may be null.</summary>
 public readonly record struct StateRecord(ReadOnlyMemory<byte>? Key, ReadOnlyMemory<byte>? Value)
 {
-    /// <summary>The longest possible length, attributes and deltas of a record in a batch.</summary>
+    /// <summary>The maximum encoded size of a record's length, attribute and delta fields.</summary>
     private const int OverheadBytesMax = 32;
 
-    /// <summary>The most that the record can occupy in a batch.</summary>
+    /// <summary>The maximum encoded size of the record in a batch.</summary>
     public long SizeBytesMax => OverheadBytesMax + (long)(Key?.Length ?? 0) + (Value?.Length ?? 0);
 }
 
 /// <summary>The reply of a command that has no caller, such as a timer's.</summary>
 public readonly record struct NoReply;
 
-/// <summary>A command threw an exception while it decided. The host wrote none of its records and has reported the reason.</summary>
+/// <summary>Thrown when a command fails unexpectedly. The host has reported the cause and has not written the command's decision.</summary>
 public sealed class CommandFailedException(Exception reason) : Exception("The command failed unexpectedly.", reason);
 
-/// <summary>
-/// A command decided more records than one batch can hold, because the client asked for too much at once. The host wrote none of them.
-/// </summary>
+/// <summary>Thrown when a client request produces more records than fit into one batch. The host writes none of them.</summary>
 public sealed class DecisionTooLargeException(long bytes, long bytesMax)
     : Exception($"The records of one request take {bytes} bytes, more than {bytesMax}.");
 
-/// <summary>This node does not lead the log, or is stopping. The command was not carried out, or its result is unknown.</summary>
+/// <summary>
+/// Thrown when this node is not the log's leader, or is stopping. The command was not executed, or its outcome is unknown.
+/// </summary>
 public sealed class LeaderUnavailableException(string message) : Exception(message);

@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// The reply to a command that waits for a later command, as a group member waits for the rest of its group. It is derived state: no
-/// record holds it. A reload of the state or the loss of leadership fails every open one.
+/// A reply that a later command resolves, such as the reply to a group member that waits for the rest of its group. It is not stored in the
+/// log, so a state reload or a loss of leadership fails all pending replies.
 /// </summary>
 public abstract class DeferredReply
 {
@@ -13,7 +13,7 @@ public abstract class DeferredReply
     /// <summary>True as soon as a command has chosen the reply, even if the host has not sent it yet.</summary>
     public bool IsResolved { get; private protected set; }
 
-    /// <summary>The place of this reply in the host's list of open replies.</summary>
+    /// <summary>This reply's node in the host's list of pending deferred replies.</summary>
     internal LinkedListNode<DeferredReply>? Node { get; set; }
 
     /// <summary>Sends the reply, or the failure. Only the first call has an effect.</summary>
@@ -21,7 +21,8 @@ public abstract class DeferredReply
 }
 
 /// <summary>
-/// A command that has to wait creates one, the machine keeps it in its derived state, and a later command resolves it once.
+/// A deferred reply with a typed result. The waiting command creates it, the state machine stores it in its transient state, and a later
+/// command resolves it once.
 /// </summary>
 public sealed class DeferredReply<TReply> : DeferredReply
 {

@@ -11,10 +11,12 @@ public class HostFailpoints
     /// <summary>The high watermark that a reply waits for: everything that the command read or wrote must be committed.</summary>
     public virtual long ReplyAfter(long dependsOnOffset) => dependsOnOffset;
 
-    /// <summary>A leader applies the whole log before it decides anything.</summary>
+    /// <summary>Returns whether records remain to be applied. A leader must apply the whole log before it runs commands.</summary>
     public virtual bool MustApply(long nextOffset, long logEndOffset) => nextOffset < logEndOffset;
 
-    /// <summary>At the end of a leadership the host drops derived state and uncommitted records, and reads the log again.</summary>
+    /// <summary>
+    /// Returns whether the host must reload the state after losing leadership, to discard transient state and uncommitted records.
+    /// </summary>
     public virtual bool MustForget(bool hasDerivedState, long nextOffset, long committedOffset) =>
         hasDerivedState || nextOffset > committedOffset;
 }

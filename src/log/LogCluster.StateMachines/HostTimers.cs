@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// The timers of a machine, and the clock of the current turn. Commands of a leader schedule them, and the host cancels all of them when
-/// leadership ends. Deadlines use the monotonic clock. Used by the host's turn only.
+/// Provides a state machine's timers, and the time of the current turn (one iteration of the host loop). Commands schedule timers on the
+/// monotonic clock, and the host cancels them when leadership ends. Only the host loop may use this class.
 /// </summary>
 public sealed class HostTimers : IDisposable
 {
@@ -40,7 +40,7 @@ public sealed class HostTimers : IDisposable
         return timer;
     }
 
-    /// <summary>Schedules a timer again whose command failed.</summary>
+    /// <summary>Reschedules a timer whose command failed.</summary>
     internal void Rearm(HostTimer timer, long afterMs)
     {
         timer.Rearm(ElapsedMs + afterMs);
@@ -114,7 +114,7 @@ public sealed class HostTimers : IDisposable
         _wake();
     }
 
-    /// <summary>Changes whenever the machine loses its derived state.</summary>
+    /// <summary>A counter that increases whenever the host cancels all timers and discards the transient state.</summary>
     internal int Generation { get; private set; }
 
     internal void CancelAll()

@@ -1,6 +1,6 @@
 namespace LogCluster.StateMachines;
 
-/// <summary>The services of a host for commands that need more than one decision. Only a running command may call them.</summary>
+/// <summary>Host services for commands that work in several steps. Only a running command may call them.</summary>
 public interface ICommandHost
 {
     /// <summary>
@@ -11,7 +11,9 @@ public interface ICommandHost
     /// <exception cref="DecisionTooLargeException">The records do not fit into the batch; nothing was applied.</exception>
     void ApplyStep(IReadOnlyList<StateRecord> records);
 
-    /// <summary>Runs a long computation beside the loop, and then a command with its result, unless leadership has ended.</summary>
+    /// <summary>
+    /// Runs a long computation outside the host loop, and then runs a command with the result, unless leadership has ended.
+    /// </summary>
     /// <param name="compute">May read immutable data only.</param>
     /// <param name="onComputed">Gets null if the computation threw an exception, which the host reports.</param>
     void Offload<T>(Func<T> compute, Func<T?, Decision<NoReply>> onComputed)

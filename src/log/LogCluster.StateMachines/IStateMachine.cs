@@ -1,20 +1,20 @@
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// State that is a function of a log. <see cref="StateMachineHost{TMachine}"/> is the only caller and calls one method at a time. A
-/// command reads the state and returns a <see cref="Decision{TReply}"/>. Only <see cref="Apply"/> changes what the log records, without
-/// clock, chance or I/O. Commands own the derived state: deferred replies, timers, and what a leader has heard but not written. Derived
-/// state ends with leadership.
+/// A deterministic state machine on a replicated log. <see cref="StateMachineHost{TMachine}"/> is the only caller, and calls one method at
+/// a time. A command reads the state and returns a <see cref="Decision{TReply}"/>. Only <see cref="Apply"/> changes persistent state, and
+/// it must not use clocks, randomness or I/O. Commands own the transient ("derived") state: deferred replies, timers and other data that is
+/// not in the log. That state is discarded when leadership ends.
 /// </summary>
 public interface IStateMachine
 {
     /// <summary>
-    /// True when there is derived state. The host then calls <see cref="Reset"/> whenever leadership ends, even if everything applied is
-    /// committed.
+    /// True if the state machine has transient state. The host then calls <see cref="Reset"/> whenever leadership ends, even if all applied
+    /// records are committed.
     /// </summary>
     bool HasDerivedState => false;
 
-    /// <summary>The host calls this once, before anything else.</summary>
+    /// <summary>Gives the state machine access to its host. Called once, before any other method.</summary>
     void Attach(ICommandHost host) { }
 
     /// <summary>Converts a decided record to the format that the log has now, before the host writes it.</summary>
@@ -22,18 +22,17 @@ public interface IStateMachine
 
     void Apply(AppliedRecord record);
 
-    /// <summary>A transaction ended in this log: its pending records become valid now, or never do.</summary>
+    /// <summary>Applies a transaction marker, which commits or aborts the producer's pending records.</summary>
     void ApplyMarker(AppliedMarker end) { }
 
     /// <summary>
-    /// The host calls this after each batch, when every record below <paramref name="nextOffset"/> is applied. A good moment to publish a
-    /// view.
+    /// Called after each batch, when all records below <paramref name="nextOffset"/> are applied. Use it to publish a view of the state.
     /// </summary>
     void OnApplied(long nextOffset);
 
     /// <summary>
-    /// Called when this node leads, and the whole log is applied. The host carries out the returned decision before it accepts commands.
-    /// The machine schedules its timers here; the host cancels them when the leadership ends.
+    /// Called when this node leads, and the whole log is applied. The host executes the returned decision before it accepts commands. The
+    /// machine schedules its timers here; the host cancels them when the leadership ends.
     /// </summary>
     Decision<NoReply> OnLeading(HostTimers timers) => default(NoReply);
 
@@ -41,14 +40,14 @@ public interface IStateMachine
     void Reset();
 
     /// <summary>
-    /// The values of the records that rebuild this state from nothing, in an order that <see cref="Apply"/> accepts. Equal states return
-    /// equal records. The host reads them piece by piece while the machine continues, so they must come from immutable data. Null when
-    /// the machine has no complete state at the moment, or never takes snapshots.
+    /// Returns the record values that rebuild this state, in an order that <see cref="Apply"/> accepts. Equal states return equal records.
+    /// The host enumerates them while the state machine keeps running, so they must come from immutable data. Returns null if the state is
+    /// currently incomplete, or snapshots are unsupported.
     /// </summary>
     IEnumerable<ReadOnlyMemory<byte>>? SnapshotRecords() => null;
 }
 
-/// <summary>A record as it stands in the log. Its bytes are valid only during the call that receives it.</summary>
+/// <summary>A log record passed to the state machine. Its bytes are valid only during that call.</summary>
 public readonly ref struct AppliedRecord(long offset, long timestampMs, ReadOnlyMemory<byte>? key, ReadOnlyMemory<byte>? value)
 {
     private const long NoProducer = -1;

@@ -7,15 +7,15 @@ using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.StateMachines;
 
-/// <summary>Applies the log to the machine, one piece in each turn. Used by the host's turn only.</summary>
+/// <summary>Replays the log into the state machine, one chunk per turn of the host loop. Only that loop may use this class.</summary>
 internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, OffsetMonitor applied) : IDisposable
 {
-    /// <summary>The most that one turn reads, so that a long log does not block other work on the same thread.</summary>
+    /// <summary>The read limit per turn, so that a long log does not block other work on the same thread.</summary>
     private static int ReadBytesMax => Knob.Of(1 << 20);
 
     private SnapshotLoad? _load;
 
-    /// <summary>The mark of the log before the previous read.</summary>
+    /// <summary>The log's compaction mark before the previous read.</summary>
     private CompactionMark? _mark;
 
     /// <summary>The offset of the first record that the machine has not applied.</summary>
@@ -30,7 +30,7 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     /// <summary>Receives every damaged part of the log, which the applier then skips. Null where damage is a failure.</summary>
     public Action<Exception>? DamageReport { get; set; }
 
-    /// <summary>A new snapshot covers <paramref name="logBytes"/> of the log.</summary>
+    /// <summary>Subtracts the <paramref name="logBytes"/> that a new snapshot covers from <c>BytesSinceSnapshot</c>.</summary>
     public void OnSnapshotTaken(long logBytes) => BytesSinceSnapshot = Math.Max(0, BytesSinceSnapshot - logBytes);
 
     /// <summary>Applies the next piece of the log. True when everything below <paramref name="upToOffset"/> has been applied.</summary>
@@ -105,7 +105,9 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
         Advance(next);
     }
 
-    /// <summary>An empty machine loads a snapshot because it is faster; a machine behind the log start offset has no other way.</summary>
+    /// <summary>
+    /// Returns whether to load a snapshot. This is faster for an empty state machine, and required for one behind the log start offset.
+    /// </summary>
     private bool IsSnapshotNeeded(ILogSnapshots snapshots) =>
         snapshots.Newest is { } newest && NextOffset < newest.Offset && (NextOffset == 0 || NextOffset < log.LogStartOffset);
 
@@ -135,7 +137,7 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     }
 
     /// <summary>
-    /// Everything below <paramref name="nextOffset"/> has been applied: by <see cref="CatchUp"/>, or by a leader as it decided.
+    /// Publishes that all records below <paramref name="nextOffset"/> are applied, by <see cref="CatchUp"/> or by the leader's commands.
     /// </summary>
     public void Advance(long nextOffset)
     {
@@ -227,7 +229,7 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     public void Dispose() => EndLoad();
 }
 
-/// <summary>Applies a snapshot to an empty machine, one batch at a time. Used by the host's turn only.</summary>
+/// <summary>Applies a snapshot to an empty machine, one batch at a time. Only the host loop may use this class.</summary>
 internal sealed class SnapshotLoad(SnapshotReader reader, IStateMachine machine) : IDisposable
 {
     public long EndOffset => reader.Id.Offset;
@@ -255,14 +257,12 @@ internal sealed class SnapshotLoad(SnapshotReader reader, IStateMachine machine)
     public void Dispose() => reader.Dispose();
 }
 
-/// <summary>
-/// How long a host waits after a failure before it reads its log again. The pause doubles with each failure. Used by the host's turn only.
-/// </summary>
+/// <summary>The exponential backoff before a failed host reloads its log. Only the host loop may use this class.</summary>
 internal sealed class ReloadBackoff
 {
     private static readonly Backoff Backoff = Backoff.FromMs(100, 10_000);
 
-    /// <summary>A host that ran for this long has recovered: its next pause is the shortest again.</summary>
+    /// <summary>The backoff resets after the host has run for this long without a failure.</summary>
     private const int RecoveredAfterMs = 60_000;
 
     private int _failureCount;

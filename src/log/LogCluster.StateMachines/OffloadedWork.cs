@@ -1,6 +1,6 @@
 namespace LogCluster.StateMachines;
 
-/// <summary>Carries a computation out of the loop of a host, and its result back.</summary>
+/// <summary>Runs a computation outside the host loop, and posts the result back to the loop.</summary>
 internal static class OffloadedWork
 {
     /// <param name="post">Runs a command that writes nothing on the loop.</param>

@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.StateMachines;
 
-/// <summary>A command in the mailbox of a host, and later its reply among the <see cref="PendingReplies"/>.</summary>
+/// <summary>A command that waits in the host's mailbox, and after execution waits in <see cref="PendingReplies"/> for its commit.</summary>
 internal abstract class PendingCommand<TMachine>
 {
     /// <summary>False for a command that only reads: the host runs it even while the log rejects appends.</summary>
@@ -13,7 +13,7 @@ internal abstract class PendingCommand<TMachine>
     /// </summary>
     public bool HasOwnBatch { get; init; }
 
-    /// <summary>Decides on the current state and keeps the reply until <see cref="Complete"/>.</summary>
+    /// <summary>Runs the command against the current state, and stores the reply until <see cref="Complete"/>.</summary>
     public abstract Decision Decide(TMachine machine, long nextOffset);
 
     /// <summary>Sends the reply, or the failure. Only the first call has an effect.</summary>
@@ -29,7 +29,7 @@ internal sealed class PendingCommand<TMachine, TReply>(Func<TMachine, long, Deci
 
     public Task<TReply> Task => _done.Task;
 
-    /// <summary>Stops waiting after a time. The decision stands and may still be committed.</summary>
+    /// <summary>Fails the caller's task after a timeout. The command is not cancelled, and its records may still be committed.</summary>
     public void ExpireAfter(TimeSpan timeout, TimeProvider time) =>
         _expiry = time.CreateTimer(
             static self =>

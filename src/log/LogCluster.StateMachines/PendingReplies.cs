@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// The replies that a host owes. Parked replies wait for the high watermark: the lowest offset leaves first, and equal offsets leave in
-/// the order in which they came. Deferred replies wait for a later command to resolve them. Used by the host's turn only.
+/// Tracks a host's unsent replies. Parked replies wait for the high watermark, and are sent in offset order, then in arrival order.
+/// Deferred replies wait for a later command to resolve them. Only the host loop may use this class.
 /// </summary>
 internal sealed class PendingReplies
 {
@@ -17,7 +17,8 @@ internal sealed class PendingReplies
     public void Defer(DeferredReply reply) => reply.Node = _deferred.AddLast(reply);
 
     /// <summary>
-    /// Parks the reply to a command, unless it is deferred, every earlier reply that its decision resolved, and what follows the commit.
+    /// Queues a decision's results until the offset is committed: its reply unless deferred, the earlier replies that it resolved, and its
+    /// commit callback.
     /// </summary>
     public void Park<TMachine>(PendingCommand<TMachine> command, in Decision decision, long afterOffset)
     {
@@ -50,7 +51,7 @@ internal sealed class PendingReplies
             _parked.Dequeue()(null);
     }
 
-    /// <summary>Fails the resolved replies that no decision carries: the command that resolved them failed.</summary>
+    /// <summary>Fails the deferred replies that a failed command resolved, because no decision will send them.</summary>
     public void FailLost(IReadOnlySet<DeferredReply> carried, Exception reason)
     {
         foreach (var lost in _deferred.Where(deferred => deferred.IsResolved && !carried.Contains(deferred)).ToList())

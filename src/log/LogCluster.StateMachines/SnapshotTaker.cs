@@ -4,8 +4,8 @@ using LogCluster.Replication.Snapshots;
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// Writes snapshots of a machine that follows a log, one piece in each turn. The machine hands out an immutable state once and continues
-/// while the taker writes it. Used by the host's turn only.
+/// Writes snapshots of a follower's state machine, one chunk per turn of the host loop. The state machine provides an immutable state and
+/// keeps running meanwhile. Only the host loop may use this class.
 /// </summary>
 internal sealed class SnapshotTaker(
     ILogSnapshots snapshots,
@@ -17,7 +17,7 @@ internal sealed class SnapshotTaker(
     Action<IOException> report
 ) : IDisposable
 {
-    /// <summary>The most that one turn writes, so that a large state does not block other work on the same thread.</summary>
+    /// <summary>The write limit per turn, so that a large state does not block other work on the same thread.</summary>
     private static int WriteBytesMax => Knob.Of(1 << 20);
 
     private readonly long _started = time.GetTimestamp();
@@ -73,7 +73,7 @@ internal sealed class SnapshotTaker(
 
     private bool TryBegin()
     {
-        // A machine in the middle of a metadata transaction has no complete state. The next turn tries again.
+        // A machine in the middle of a metadata transaction has no complete state. The next turn retries.
         if (machine.SnapshotRecords() is not { } records)
             return false;
         _coveredBytes = applier.BytesSinceSnapshot;
@@ -120,7 +120,7 @@ internal sealed class SnapshotTaker(
         _alarm.Change(TimeSpan.FromMilliseconds(Math.Min(afterMs, int.MaxValue)), Timeout.InfiniteTimeSpan);
     }
 
-    /// <summary>Called from any thread.</summary>
+    /// <summary>Wakes the host to check whether a snapshot is due. May run on any thread.</summary>
     private void OnAlarm()
     {
         _isAlarmSet = false;
@@ -142,7 +142,7 @@ internal sealed class SnapshotTaker(
     }
 }
 
-/// <summary>When a host takes a snapshot of its machine, with Kafka's configuration keys.</summary>
+/// <summary>The size and age thresholds that trigger a snapshot.</summary>
 /// <param name="LogBytes">
 /// <c>metadata.log.max.record.bytes.between.snapshots</c>: how much of the log is applied between two snapshots.
 /// </param>
@@ -151,6 +151,6 @@ internal sealed class SnapshotTaker(
 /// </param>
 public sealed record SnapshotPolicy(long LogBytes, long IntervalMs)
 {
-    /// <summary>How long the host waits before it tries again after the disk failed.</summary>
+    /// <summary>How long the host waits before it retries after the disk failed.</summary>
     public const int RetryMs = 60_000;
 }

@@ -6,24 +6,25 @@ using LogCluster.Replication;
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// Runs a state machine over a replicated log. A leader applies the log to its end and accepts commands. A follower, which only the
-/// metadata log has, applies what is committed, so that it can take over at once. One loop does all of it, so the machine needs no locks. A
-/// turn of the loop takes the due timers and the waiting commands, applies what each decides, and appends all of it as one batch; only a
-/// part of a transaction has a batch of its own. Each reply waits until everything that it depends on is committed.
-/// <see cref="ExecuteAsync"/> and <see cref="Wake"/> may be called from any thread.
+/// Runs a state machine on a replicated log. A leader applies the whole log and then accepts commands. A follower, which only the metadata
+/// log has, applies committed records so that it can take over immediately. One loop does all the work, so the state machine needs no
+/// locks.
+/// Each loop iteration, called a turn, runs the queued commands and due timers, applies their records, and appends them as one batch. Only
+/// transactional writes get a separate batch. A reply is sent when everything that it depends on is committed. <see cref="ExecuteAsync"/>
+/// and <see cref="Wake"/> may be called from any thread.
 /// </summary>
 #pragma warning disable CA1001 // The loop disposes batch builder and timers when it ends.
 public sealed class StateMachineHost<TMachine> : ICommandHost
 #pragma warning restore CA1001
     where TMachine : class, IStateMachine
 {
-    /// <summary>Commands that share one batch. The limit keeps the first of them from waiting for a flood.</summary>
+    /// <summary>The maximum number of commands in one batch, which bounds the latency of the first command.</summary>
     private static int CommandsPerTurnMax => Knob.Of(512);
 
     /// <summary>How long due timers wait before the next attempt while the log rejects appends.</summary>
     private const int RejectedAppendPauseMs = 200;
 
-    /// <summary>Timers that run in one turn, beside the commands.</summary>
+    /// <summary>The maximum number of timers that run in one turn, in addition to the commands.</summary>
     private static int TimersPerTurnMax => Knob.Of(512);
 
     /// <summary>How long a timer whose command failed waits before it runs again.</summary>
@@ -79,7 +80,9 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// <summary>The offset of the first record that the machine has not applied.</summary>
     public OffsetMonitor Applied { get; }
 
-    /// <summary>Outside of a command, use only its thread-safe parts. The simulator may look at all of it between two turns.</summary>
+    /// <summary>
+    /// The hosted state machine. Outside a command, use only its thread-safe members. The simulator may inspect all of it between turns.
+    /// </summary>
     public TMachine Machine => _machine;
 
     /// <summary>
@@ -90,19 +93,19 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     public HostFailpoints Failpoints { get; init; } = HostFailpoints.None;
 
     /// <summary>
-    /// Receives every unexpected failure. With a report the host contains failures: a command that throws fails alone, and after any
-    /// other failure the host pauses and reads its log again. Without one, or when the report throws, the failure ends the host.
+    /// Receives unexpected failures. If set, a command that throws fails alone, and any other failure makes the host back off and reload
+    /// its log. If it is null or throws, the failure terminates the host.
     /// </summary>
     public Action<Exception>? FailureReport { get; init; }
 
-    /// <summary>True where the host reports and skips a damaged batch of the log; elsewhere damage is a failure.</summary>
+    /// <summary>Whether the host reports and skips corrupt batches instead of failing.</summary>
     public bool SkipsDamage
     {
         init => _applier.DamageReport = value ? failure => FailureReport?.Invoke(failure) : null;
     }
 
     /// <summary>
-    /// With a policy the host takes snapshots, but only while it follows: a leader may have applied records that are never committed.
+    /// Enables snapshots. The host takes them only as a follower, because a leader may have applied records that are never committed.
     /// </summary>
     public SnapshotPolicy? SnapshotPolicy
     {
@@ -266,7 +269,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     private bool HasLostLeadership => _parkedEpoch is { } epoch && (!_log.IsLeader || _log.LeaderEpoch != epoch);
 
     /// <summary>
-    /// The high watermark confirms replies only while this node leads. Afterwards another leader's records may stand at those offsets.
+    /// Sends the committed replies, but only while this node is the leader. Later, those offsets may contain another leader's records.
     /// </summary>
     private void ReleaseReplies()
     {
@@ -365,7 +368,8 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     }
 
     /// <summary>
-    /// Appends what the commands decided, and parks their replies. If that fails, all of them fail, and the host reads its log again.
+    /// Appends the current batch and parks its replies until the commit. If the append fails, all its commands fail and the host reloads
+    /// the state.
     /// </summary>
     private bool TryAppendBatch()
     {
@@ -517,7 +521,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         _next = null;
     }
 
-    /// <summary>Drops the state. After a failed append the state is ahead of the log. The next turns read the log again.</summary>
+    /// <summary>Discards the state, which is ahead of the log after a failed append. The following turns replay the log.</summary>
     private void Reload(Exception reason)
     {
         _isReady = false;
@@ -538,8 +542,8 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     private LeaderUnavailableException NotLeading() => new($"this node does not lead {_log.TopicPartition}");
 
     /// <summary>
-    /// Wakes the loop when more is committed, if that matters to anybody. A follower starts from what it has applied, because the high
-    /// watermark may have advanced while it applied.
+    /// Wakes the loop when the high watermark advances, if the host is a follower or has parked replies. A follower waits from its applied
+    /// offset, because the high watermark may already have advanced.
     /// </summary>
     private void WakeWhenCommitted(long highWatermark)
     {
@@ -553,7 +557,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
 
     private sealed class Waker(Mailbox<PendingCommand<TMachine>?> mailbox) : IOffsetWaiter
     {
-        /// <summary>A closed log has left this node, and its host ends with it.</summary>
+        /// <summary>Wakes the host, or stops it if the log was closed on this node.</summary>
         public void Signal(WaitOutcome outcome)
         {
             if (outcome == WaitOutcome.Closed)
