@@ -3,18 +3,19 @@ using System.Text.Json;
 namespace LogCluster.Storage.Checkpoints;
 
 /// <summary>
-/// <c>.kafka_cleanshutdown</c>: written by a clean stop after everything was flushed, and deleted before the first change after it.
-/// From its broker epoch the controller knows whether this broker's replicas are complete (KIP-966).
+/// The <c>.kafka_cleanshutdown</c> file, which marks a clean shutdown. It is written after the final flush, and deleted before the first
+/// change after a restart. The controller uses its broker epoch to decide whether this broker's replicas are complete (KIP-966).
 /// </summary>
 public static class CleanShutdownMarker
 {
     public const string FileName = ".kafka_cleanshutdown";
 
-    /// <summary>The epoch of a broker that may have lost records, and of markers of a version without a broker epoch.</summary>
+    /// <summary>The value for a broker that may have lost records, and for older markers that contain no broker epoch.</summary>
     public const long NoBrokerEpoch = -1;
 
     /// <summary>
-    /// The broker epoch of the last clean stop. Null after a crash, or when the marker cannot be read: recovering the logs is always safe.
+    /// Returns the broker epoch of the last clean shutdown. Returns null after a crash or if the marker is unreadable, because recovery is
+    /// always safe.
     /// </summary>
     public static long? Read(IDisk disk, string directory)
     {
@@ -27,7 +28,7 @@ public static class CleanShutdownMarker
         }
         catch (Exception damage) when (damage is JsonException or InvalidOperationException or FormatException)
         {
-            // The marker is written last and durably, so its existence alone proves a clean stop.
+            // The marker is written last and durably, so its existence alone proves a clean shutdown.
             return NoBrokerEpoch;
         }
     }
@@ -36,8 +37,7 @@ public static class CleanShutdownMarker
         disk.ReplaceText(Path.Combine(directory, FileName), $"{{\"version\":0,\"brokerEpoch\":{brokerEpoch}}}");
 
     /// <summary>
-    /// Deletes the marker at a start. Throws if the marker cannot be deleted: after a crash, the next start would mistake it for a clean
-    /// stop.
+    /// Durably deletes the marker. Throws on failure, because the next startup would mistake a crash for a clean shutdown.
     /// </summary>
     public static void Delete(IDisk disk, string directory)
     {

@@ -15,7 +15,7 @@ public sealed record CompactionMark(long EndOffset, long Id)
     public static CompactionMark? FromWire(long endOffset, long id) => endOffset < 0 ? null : new(endOffset, id);
 
     /// <summary>Returns whether a reader may have a record whose tombstone or marker this log no longer contains.</summary>
-    /// <param name="nextOffset">The reader has read the records below this offset.</param>
+    /// <param name="nextOffset">The offset below which the reader has read all records.</param>
     /// <param name="previous">The mark of the log at the reader's previous read; null if it is unknown.</param>
     public bool Invalidates(long nextOffset, CompactionMark? previous) => nextOffset > 0 && nextOffset < EndOffset && this != previous;
 }

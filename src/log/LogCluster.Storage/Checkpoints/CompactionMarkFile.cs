@@ -10,7 +10,7 @@ internal static class CompactionMarkFile
 {
     public const string FileName = "compaction-mark";
 
-    /// <summary>Returns null if the file is unreadable or damaged.</summary>
+    /// <summary>Reads the compaction mark and the refetch flag. Returns null if the file is unreadable or corrupt.</summary>
     public static (CompactionMark Mark, bool RequiresRefetch)? Read(IDisk disk, string directory)
     {
         var text = disk.TryReadHint(Path.Combine(directory, FileName));

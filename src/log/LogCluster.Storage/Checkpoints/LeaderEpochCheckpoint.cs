@@ -33,11 +33,11 @@ public static class LeaderEpochCheckpoint
     }
 
     /// <summary>Writes the leader epochs of a log.</summary>
-    /// <param name="durable">Otherwise file and directory are flushed later, as the epochs can be rebuilt from the log.</param>
+    /// <param name="durable">If false, the file and directory are flushed later, because the epochs can be rebuilt from the log.</param>
     public static void Write(IDisk disk, string partitionDirectory, IReadOnlyList<EpochStart> entries, bool durable = false) =>
         disk.ReplaceText(Path.Combine(partitionDirectory, FileName), Format(entries), durable);
 
-    /// <summary>The content of the file.</summary>
+    /// <summary>Formats the epochs as checkpoint file text.</summary>
     public static string Format(IEnumerable<EpochStart> entries) =>
         CheckpointText.Format([.. entries.Select(entry => $"{entry.Epoch} {entry.StartOffset}")]);
 }

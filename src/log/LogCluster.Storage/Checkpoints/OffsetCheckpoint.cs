@@ -15,8 +15,8 @@ public static class OffsetCheckpoint
     public const string CleanerFile = "cleaner-offset-checkpoint";
 
     /// <summary>
-    /// Reads an offset for each partition. Empty when the file is missing or damaged, as every offset has a safe default. Losing it costs
-    /// time (recovery from the start of the log), or shows deleted records whose segments still exist.
+    /// Reads each partition's offset. Returns no entries if the file is missing or corrupt, because every offset has a safe default. A lost
+    /// checkpoint causes a full log recovery, or exposes deleted records whose segments still exist.
     /// </summary>
     public static SortedDictionary<TopicPartition, long> Read(IDisk disk, string path)
     {

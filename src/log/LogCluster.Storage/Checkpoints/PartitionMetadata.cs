@@ -24,8 +24,8 @@ public static class PartitionMetadata
     }
 
     /// <summary>
-    /// Whether an id is the expected one with one damaged character, as the file has no checksum. The ids of two topics are random and
-    /// differ in nearly all characters.
+    /// Returns whether a topic id differs from the expected id in exactly one character, which indicates corruption. The file has no
+    /// checksum, but the random ids of two topics differ in nearly all characters.
     /// </summary>
     public static bool IsDamaged(Uuid found, Uuid expected) =>
         found.ToString().Zip(expected.ToString()).Count(pair => pair.First != pair.Second) == 1;

@@ -3,9 +3,9 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Decides which records of a batch remain, and rebuilds the batch if some go. Offsets, epochs and the codec stay. A batch with tombstones,
-/// or with the marker of an empty transaction, first gets a horizon (KIP-534): consumers have <c>delete.retention.ms</c> to see it before
-/// it goes. Not thread-safe; the owner disposes it.
+/// Compacts one batch at a time: selects the records to retain, and rebuilds the batch with the same offsets, epochs and codec. A batch
+/// with tombstones, or with the marker of an empty transaction, first gets a delete horizon (KIP-534). Consumers then have
+/// <c>delete.retention.ms</c> to read it before removal. Not thread-safe; the owner disposes it.
 /// </summary>
 /// <param name="producers">The active producers by id.</param>
 internal sealed class BatchCompactor(
@@ -18,25 +18,29 @@ internal sealed class BatchCompactor(
     private readonly RecordBatchBuilder _builder = new();
     private long _removedEndOffset;
 
-    /// <summary>Tombstones and markers from this offset on remain even after their horizon.</summary>
+    /// <summary>The offset from which tombstones and transaction markers are retained even after their delete horizon.</summary>
     public long RetainedFromOffset { get; init; } = long.MaxValue;
 
     /// <summary>Returns the offset after the last tombstone or marker that has expired since the previous call; 0 for none.</summary>
     public long TakeRemovedEndOffset() => Interlocked.Exchange(ref _removedEndOffset, 0);
 
-    /// <summary>The batch as it remains; empty when it goes. Valid until the next call.</summary>
-    /// <param name="isObsolete">No record of the batch counts: its transaction was aborted, or for a marker, is empty.</param>
-    /// <param name="mustStay">Keeps the batch without records: see <see cref="MustStay"/>, or it is the last one of the segment.</param>
+    /// <summary>Returns the compacted batch, or no bytes if the whole batch is removed. The result is valid until the next call.</summary>
+    /// <param name="isObsolete">
+    /// True for a batch of an aborted transaction, or the marker of a transaction without remaining batches.
+    /// </param>
+    /// <param name="mustStay">
+    /// Retains the batch even if it becomes empty. Set for a segment's last batch, and if <see cref="MustStay"/> is true.
+    /// </param>
     public ReadOnlyMemory<byte> Compact(ReadOnlyMemory<byte> batch, in RecordBatchView view, bool isObsolete, bool mustStay)
     {
         var header = view.Header;
         var isOver = IsOver(header);
-        // A retention without an end would overflow to a horizon in the past.
+        // An unlimited retention would overflow to a delete horizon in the past.
         var lacksHorizon = !header.HasDeleteHorizon && deleteRetentionMs <= long.MaxValue - wallClockMs;
         var needsHorizon = header.IsControl && isObsolete && lacksHorizon;
-        // An empty marker would not tell the epoch of its producer.
+        // An empty marker batch would not restore its producer's epoch.
         var dropsAll = isObsolete && (!header.IsControl || (isOver && !mustStay));
-        // A tombstone whose key was not read yet has removed no older value, so its time must not begin (KAFKA-4529).
+        // A tombstone whose key is not in the offset map has removed no older value, so it must not get a delete horizon yet (KAFKA-4529).
         var mayGetHorizon = !header.IsControl && lacksHorizon && header.LastOffset < rule.EndOffset;
         var retained = 0;
         using (var records = new RecordReader(view))
@@ -63,12 +67,12 @@ internal sealed class BatchCompactor(
         return retained == header.RecordCount && !needsHorizon ? batch : Rebuild(view, dropsAll, isOver, needsHorizon);
     }
 
-    /// <summary>True for a batch that has to stay, if need be without records.</summary>
+    /// <summary>Returns whether a batch must be retained even if all its records are removed.</summary>
     public bool MustStay(in RecordBatchHeader batch) => IsNewestOfProducer(batch) || rule.KeepsHeader(batch);
 
     /// <summary>
-    /// True for the last batch of a producer, which has to stay, because the next leader needs its epoch and sequence. A producer without a
-    /// batch in its epoch has a marker that began it.
+    /// Returns whether this is a producer's last batch, whose epoch and sequence the next leader needs. If the producer has no batch in its
+    /// current epoch, the marker that started the epoch counts instead.
     /// </summary>
     private bool IsNewestOfProducer(in RecordBatchHeader batch) =>
         batch.HasProducerId
@@ -115,7 +119,7 @@ internal sealed class BatchCompactor(
 
         if (_builder.IsEmpty)
         {
-            // A codec has nothing to do, and the timestamp still says how old the producer's state is.
+            // An empty batch needs no compression, but its timestamp still gives the age of the producer state.
             _builder.Codec = CompressionCodec.None;
             _builder.MaxTimestampMs = header.MaxTimestampMs;
         }

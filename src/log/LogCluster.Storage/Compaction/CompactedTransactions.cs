@@ -3,9 +3,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Follows the transactions of a log while compaction reads it in order. Records of an aborted transaction go, and its marker may go once
-/// none of its batches remains. For a committed one the marker says that its records are valid, so it stays as long as they do. Not
-/// thread-safe.
+/// Tracks transactions while compaction reads a log in order. Aborted records are removed. A commit or abort marker is retained as long as
+/// any batch of its transaction remains, because it determines whether those records are valid. Not thread-safe.
 /// </summary>
 internal sealed class CompactedTransactions
 {
@@ -14,17 +13,19 @@ internal sealed class CompactedTransactions
     private readonly HashSet<long> _committing = [];
     private Dictionary<long, AbortedTransaction>? _byMarker;
 
-    /// <param name="aborted">All aborted transactions of the log, unless it <see cref="IsPartial"/>.</param>
+    /// <param name="aborted">The log's aborted transactions. The list must be complete unless <see cref="IsPartial"/> is set.</param>
     public CompactedTransactions(IEnumerable<AbortedTransaction> aborted) =>
         _expected = new(aborted.OrderBy(transaction => transaction.FirstOffset));
 
     /// <summary>
-    /// The compaction skips segments, so it cannot know whether a transaction has batches left. No batch is obsolete then, and each entry
-    /// of the transaction index stays.
+    /// True if the compaction skips segments, and so cannot know whether a transaction has batches left. No batch is then obsolete, and all
+    /// transaction index entries are retained.
     /// </summary>
     public bool IsPartial { get; init; }
 
-    /// <summary>Takes the next batch. True for records of an aborted transaction, and for the marker of one without batches.</summary>
+    /// <summary>
+    /// Processes the next batch. Returns true for aborted records, and for the marker of a transaction without remaining batches.
+    /// </summary>
     /// <param name="aborted">The entry that the transaction index needs for this batch, if any.</param>
     public bool IsObsolete(in RecordBatchView batch, out AbortedTransaction? aborted)
     {

@@ -2,24 +2,24 @@ using System.Runtime.InteropServices;
 
 namespace LogCluster.Storage.Compaction;
 
-/// <summary>Which part of a log can be compacted now. Only whole segments are, and never the active one.</summary>
-/// <param name="FirstDirtyOffset">Everything below was compacted before.</param>
-/// <param name="EndOffset">The base offset of the first segment that has to wait.</param>
+/// <summary>The offset range of a log that is eligible for compaction. It covers whole segments, and never the active segment.</summary>
+/// <param name="FirstDirtyOffset">The first offset that has not been compacted yet.</param>
+/// <param name="EndOffset">The base offset of the first segment that is not yet eligible.</param>
 /// <param name="DirtyRatio">The share of bytes in these segments that were not compacted yet.</param>
 /// <param name="IsOverdue">True when a record has waited longer than <c>max.compaction.lag.ms</c>.</param>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOffset, double DirtyRatio, bool IsOverdue)
 {
     /// <summary>
-    /// How often the log was truncated before. Another truncation makes the range worthless: it may remove the latest record of a key.
+    /// The log's truncation count when the range was calculated. A later truncation invalidates the range, because it may remove a key's
+    /// latest record.
     /// </summary>
     internal int Truncations { get; init; }
 
     /// <summary>
-    /// Finds the part of a log that can be compacted. Null when there is nothing to compact, for a log without
-    /// <c>cleanup.policy=compact</c>, and while the log moves or is refetched. Records that are not durable have to wait: a power loss
-    /// could take the latest record of a key after its older ones were removed. So do those above the last stable offset, whose
-    /// transactions may still be aborted.
+    /// Finds the range that can be compacted. Returns null if there is none, the log lacks <c>cleanup.policy=compact</c>, or it is being
+    /// moved or refetched. Excludes unflushed records, because a power failure could lose a key's latest record after its older records
+    /// were removed. Also excludes records above the last stable offset, whose transactions may still abort.
     /// </summary>
     public static CompactionRange? Find(PartitionLog log, long highWatermark, long wallClockMs)
     {

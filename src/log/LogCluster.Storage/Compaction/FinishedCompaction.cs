@@ -4,33 +4,34 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Removes the records of one log that their queue has acknowledged, wherever they lie. Offsets do not change, and appends and reads
-/// continue.
+/// Removes acknowledged ("finished") records from anywhere in a queue's log. Offsets do not change, and appends and reads continue.
 /// <para>
-/// It goes through the segments, oldest first. It measures the finished part of each, and rewrites it if that is large enough. A small
-/// remainder joins the next segment that is rewritten. It remembers its measurements, so a segment in which nothing has been finished
-/// since is not read again. Not thread-safe.
+/// It measures the acknowledged fraction of each segment, oldest first, and rewrites the segment if that fraction is large enough. A small
+/// remaining segment is merged into the next rewrite. Measurements are cached, so a segment without new acknowledgements is not reread. Not
+/// thread-safe.
 /// </para>
 /// </summary>
-/// <param name="damaged">Receives the offset of a damaged batch that ended a run.</param>
+/// <param name="damaged">Receives the offset of a corrupt batch that aborted a run.</param>
 public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
 {
-    /// <summary>A segment is rewritten when so much of it is finished. A copy then writes no more than it frees.</summary>
+    /// <summary>
+    /// The acknowledged fraction at which a segment is rewritten. The rewrite then frees at least as many bytes as it writes.
+    /// </summary>
     private const double FinishedShareMin = 0.5;
 
     private const double UrgentFinishedShareMin = 0.25;
 
     private readonly ConditionalWeakTable<LogSegment, Measurement> _measured = [];
 
-    /// <summary>A smaller segment is not worth a roll, nor a file of its own.</summary>
+    /// <summary>The size below which an active segment is not rolled, and a sealed segment is merged into the next rewrite.</summary>
     public static int SmallSegmentBytes => Knob.Of(1 << 20);
 
     /// <summary>The bytes that all runs have removed.</summary>
     public long FreedBytes { get; private set; }
 
     /// <summary>
-    /// Deletes the first segments if all their records are acknowledged, for as long as the disk is short of space. That needs no room and
-    /// no read. Throws <see cref="IOException"/>.
+    /// Deletes the oldest fully acknowledged segments while disk space is low. This requires no free space and no reads. Throws
+    /// <see cref="IOException"/>.
     /// </summary>
     public void DeleteFirstSegments(IFinishedRecords finished, FinishedLimits limits)
     {
@@ -48,9 +49,9 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
     }
 
     /// <summary>
-    /// Rewrites the segments from the first open record on. Yields after each step with the number of bytes that it read, so that the
-    /// caller may pause or stop. Throws <see cref="IOException"/>, and <see cref="InvalidDataException"/> for a damaged log. It leaves a
-    /// tiered log alone, whose segments must end where their copies do.
+    /// Rewrites segments, starting at the first unacknowledged record. Yields the bytes read in each step, so that the caller can throttle
+    /// or stop. Skips tiered logs, whose segment boundaries must match the remote segments. Throws <see cref="IOException"/>, or
+    /// <see cref="InvalidDataException"/> for a corrupt log.
     /// </summary>
     public IEnumerable<int> Run(IFinishedRecords finished, FinishedLimits limits)
     {
@@ -167,12 +168,14 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
         public bool Keeps(in RecordView record, bool isOver) => !finished.Contains(record);
 
         /// <summary>
-        /// A replica that copies the log learns the leader epochs from its batches. With other epochs than the queue knows, its log would
-        /// look truncated.
+        /// Retains the first batch of each leader epoch, because followers derive their epoch history from the batches. With different
+        /// epochs, the queue would treat a follower's log as truncated.
         /// </summary>
         public bool KeepsHeader(in RecordBatchHeader batch) => _epochStarts.Contains(batch.BaseOffset);
 
-        /// <summary>An estimate, because the records of a batch are compressed together.</summary>
+        /// <summary>
+        /// Estimates the acknowledged bytes in a batch. An exact value is impossible, because its records are compressed together.
+        /// </summary>
         public long FinishedBytesOf(in RecordBatchView batch)
         {
             var (finishedBytes, allBytes) = (0L, 0L);
@@ -189,27 +192,29 @@ public sealed class FinishedCompaction(PartitionLog log, Action<long> damaged)
     }
 }
 
-/// <summary>The records of a log that no leader of their queue will deliver again. Immutable.</summary>
+/// <summary>The set of acknowledged records in a queue's log, which no leader will redeliver. Immutable.</summary>
 public interface IFinishedRecords
 {
     /// <summary>All records below this offset are acknowledged.</summary>
     long StartOffset { get; }
 
-    /// <summary>Nothing here counts from this offset on: the log may have other records there than the queue has seen.</summary>
+    /// <summary>
+    /// Returns the offset below which this set is valid for the log. Beyond it, the log may differ from what the queue has read.
+    /// </summary>
     long EndOffsetIn(PartitionLog log);
 
     bool Contains(in RecordView record);
 
-    /// <summary>A number that grows whenever a record between these offsets is acknowledged. With 0 none is.</summary>
+    /// <summary>Returns a counter that increases whenever a record in this offset range is acknowledged; 0 if none is.</summary>
     long ProgressWithin(long firstOffset, long endOffset);
 }
 
-/// <summary>Says which acknowledged records a <see cref="FinishedCompaction"/> may remove now.</summary>
-/// <param name="KeptAfterMs">Records with a later timestamp stay, unless the disk is short of space.</param>
-/// <param name="IsShortOfSpace">Asked before each segment.</param>
-/// <param name="RoomBytes">Returns how large the copy of a segment may be.</param>
+/// <summary>Limits the acknowledged records that a <see cref="FinishedCompaction"/> may remove.</summary>
+/// <param name="KeptAfterMs">Records with a later timestamp are retained, unless disk space is low.</param>
+/// <param name="IsShortOfSpace">Returns whether disk space is low. Called before each segment.</param>
+/// <param name="RoomBytes">Returns the disk space available for a rewritten segment.</param>
 public sealed record FinishedLimits(long HighWatermark, long WallClockMs, long KeptAfterMs, Func<bool> IsShortOfSpace, Func<long> RoomBytes)
 {
-    /// <summary>A smaller active segment stays as it is.</summary>
+    /// <summary>The minimum size at which the active segment may be rewritten or deleted.</summary>
     public int ActiveBytesMin { get; init; } = FinishedCompaction.SmallSegmentBytes;
 }

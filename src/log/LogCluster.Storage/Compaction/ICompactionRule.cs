@@ -1,15 +1,15 @@
 namespace LogCluster.Storage.Compaction;
 
-/// <summary>Says which records a compaction keeps.</summary>
+/// <summary>Selects the records that a compaction retains.</summary>
 internal interface ICompactionRule
 {
-    /// <summary>All records from this offset on remain.</summary>
+    /// <summary>The offset from which all records are retained.</summary>
     long EndOffset { get; }
 
     /// <summary>Whether a record below <see cref="EndOffset"/> remains.</summary>
     /// <param name="isOver">The delete horizon of its batch has passed.</param>
     bool Keeps(in RecordView record, bool isOver);
 
-    /// <summary>Whether a batch stays even without records.</summary>
+    /// <summary>Returns whether a batch header must be retained even if all its records are removed.</summary>
     bool KeepsHeader(in RecordBatchHeader batch) => false;
 }

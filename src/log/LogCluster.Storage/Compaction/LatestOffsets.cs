@@ -3,31 +3,33 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// The offset of the latest record of each key in a part of a log. Its memory is limited: with more keys, compaction covers a shorter part.
-/// Disposing frees the memory at once; the garbage collector would keep the tables of several runs. Not thread-safe.
+/// The compaction offset map: a fixed-size hash table from each key to its latest offset. If it fills up, compaction covers a shorter
+/// range. It uses native memory that disposal frees immediately, because the garbage collector would retain the tables of several runs. Not
+/// thread-safe.
 /// </summary>
-/// <param name="bytesMax">For all entries.</param>
+/// <param name="bytesMax">The memory limit of the table.</param>
 /// <param name="recordsMax">
-/// The part of the log has no more, so a small one needs little memory. A table that grew would need twice as much for a moment.
+/// An upper bound on the record count, so that a small range needs little memory. Growing the table instead would briefly need twice the
+/// memory.
 /// </param>
 internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long recordsMax) : ICompactionRule, IDisposable
 {
     private const int CapacityMin = 1 << 10;
 
-    /// <summary>A table that is fuller than this needs long searches.</summary>
+    /// <summary>The maximum load factor, above which linear probing becomes slow.</summary>
     private const double LoadMax = 0.75;
 
     private int _capacity = CapacityOf(bytesMax, recordsMax);
     private void* _memory = NativeMemory.AllocZeroed((nuint)CapacityOf(bytesMax, recordsMax), (nuint)sizeof(Entry));
     private int _count;
 
-    /// <summary>Everything below this offset is in the table.</summary>
+    /// <summary>The offset up to which the log's keys have been added.</summary>
     public long EndOffset { get; set; }
 
     private static int CapacityOf(long bytesMax, long recordsMax) =>
         (int)Math.Clamp(Math.Min(bytesMax / sizeof(Entry), (long)(recordsMax / LoadMax) + 1), CapacityMin, Array.MaxLength);
 
-    /// <summary>Notes the latest offset of a key; false when the table is full.</summary>
+    /// <summary>Records the latest offset of a key; false when the table is full.</summary>
     public bool TryAdd(ReadOnlySpan<byte> key, long offset)
     {
         Invariant.Check(offset >= 0);
@@ -45,13 +47,13 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
     public long OffsetOf(ReadOnlySpan<byte> key) => Find(hash.Compute(key)).NextOffset - 1;
 
     /// <summary>
-    /// The latest record of a key remains, and a tombstone until its horizon. Records without a key are from before the topic was
-    /// compacted.
+    /// Retains each key's latest record, and a tombstone until its delete horizon. Removes records without a key, which predate the topic's
+    /// compaction setting.
     /// </summary>
     public bool Keeps(in RecordView record, bool isOver) =>
         !record.Key.IsNull && record.Offset >= OffsetOf(record.Key.Span) && (!record.Value.IsNull || !isOver);
 
-    /// <summary>The entry of the key, or the empty one where it belongs.</summary>
+    /// <summary>Returns the key's entry, or the empty slot in which to insert it.</summary>
     private ref Entry Find(UInt128 key)
     {
         Invariant.Check(_count < _capacity);

@@ -3,15 +3,15 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Compacts one log (<c>cleanup.policy=compact</c>): of each key only the latest record stays. First it notes the latest offset of each key
-/// in the part that was not compacted yet, and then it rewrites all sealed segments up to the end of that part. Offsets do not change.
-/// Appends and reads continue meanwhile.
+/// Compacts one log (<c>cleanup.policy=compact</c>), retaining only the latest record of each key. The first pass maps each key in the
+/// dirty range to its latest offset. The second pass rewrites all sealed segments up to the end of that range. Offsets do not change, and
+/// appends and reads continue.
 /// </summary>
-/// <param name="seeds">Secret numbers that decide which keys share an entry by chance.</param>
+/// <param name="seeds">The secret seeds of the key hash, which determine hash collisions.</param>
 /// <param name="keysBytesMax">The memory for the keys of one run (<c>log.cleaner.dedupe.buffer.size</c>).</param>
 public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulong, ulong) seeds, long keysBytesMax, long wallClockMs)
 {
-    /// <summary>Receives the offset of a damaged batch that ended the run. The log serves that batch no more.</summary>
+    /// <summary>Receives the offset of a corrupt batch that aborted the run. The log no longer serves that batch.</summary>
     public Action<long>? Damaged { get; init; }
 
     /// <summary>Returns the offset from which tombstones and markers must remain, because a follower has yet to fetch them.</summary>
@@ -22,8 +22,8 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     public long BytesWritten { get; private set; }
 
     /// <summary>
-    /// Yields after each step with the number of bytes that it read, so that the caller may pause or stop. Throws
-    /// <see cref="IOException"/>, and <see cref="InvalidDataException"/> for a damaged log; the log is then as it was, or partly compacted.
+    /// Runs the compaction, and yields the bytes read in each step so that the caller can throttle or stop. Throws
+    /// <see cref="IOException"/>, or <see cref="InvalidDataException"/> for a corrupt log; the log is then unchanged or partly compacted.
     /// </summary>
     public IEnumerable<int> Run()
     {
@@ -66,7 +66,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
                 yield break;
             BytesRead += group.Sum(segment => (long)segment.SizeBytes);
             BytesWritten += merge.Merged.SizeBytes;
-            // The log was truncated meanwhile, lost old segments, moves, or is compacted no more. The next run reads it again.
+            // This fails after a concurrent truncation, segment deletion, move or cleanup.policy change. The next run rereads the log.
             if (!log.Swaps.TryReplace(group, merge.Merged, range.Truncations, removedEndOffset: removedEndOffset))
                 yield break;
             // Otherwise the disk would need room for a second copy of the whole log.
@@ -76,7 +76,9 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         log.Swaps.OnCompacted(latest.EndOffset, range.Truncations);
     }
 
-    /// <summary>The batches of a segment. A damaged one ends the run: a wrong key or offset would remove sound records elsewhere.</summary>
+    /// <summary>
+    /// Reads a segment's batches. Throws on corruption, because a wrong key or offset would remove valid records elsewhere.
+    /// </summary>
     internal static IEnumerable<BatchReader> Read(PartitionLog log, LogView view, LogSegment segment, Action<long>? damaged)
     {
         using var checker = new BatchChecker(view, view.IndexOf(segment.BaseOffset), 0, segment.BaseOffset, log.LeaderEpochs);
@@ -114,7 +116,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
         }
     }
 
-    /// <summary>Notes the keys of one batch; false when the memory for keys is full.</summary>
+    /// <summary>Adds a batch's keys to the offset map. Returns false if the map is full.</summary>
     private bool TryAddKeys(LatestOffsets latest, in RecordBatchView batch, CompactedTransactions transactions)
     {
         if (!transactions.IsObsolete(batch, out _) && !batch.Header.IsControl && batch.Header.LastOffset >= range.FirstDirtyOffset)
@@ -127,7 +129,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
                     var hasRoom = latest.TryAdd(records.Current.Key.Span, records.Current.Offset);
                     if (!hasRoom)
                     {
-                        // The next run begins within the batch, which may have more keys than the memory ever takes.
+                        // The next run resumes inside this batch, which may contain more keys than fit into the map.
                         latest.EndOffset = records.Current.Offset;
                         return false;
                     }
@@ -140,7 +142,7 @@ public sealed class LogCompaction(PartitionLog log, CompactionRange range, (ulon
     }
 }
 
-/// <summary>Keeps the files of segments while compaction reads them.</summary>
+/// <summary>Leases segments, so that their files are not deleted while compaction reads them.</summary>
 internal sealed class SegmentLeases : IDisposable
 {
     private readonly HashSet<LogSegment> _leased;
@@ -151,10 +153,10 @@ internal sealed class SegmentLeases : IDisposable
         AreComplete = _leased.Count == segments.Length;
     }
 
-    /// <summary>False when the log has changed since the list was made.</summary>
+    /// <summary>True if every segment was leased; false if the log has already removed one.</summary>
     public bool AreComplete { get; }
 
-    /// <summary>Their files may be deleted from now on.</summary>
+    /// <summary>Releases the leases of these segments, so that their files can be deleted.</summary>
     public void Release(LogSegment[] segments)
     {
         foreach (var segment in segments.Where(_leased.Remove))
@@ -165,11 +167,13 @@ internal sealed class SegmentLeases : IDisposable
 }
 
 /// <summary>
-/// Neighbouring segments that fit into one after compaction. Without merging, a log would end with thousands of tiny segments.
+/// Groups adjacent segments that fit into one compacted segment. Without merging, a log would accumulate thousands of tiny segments.
 /// </summary>
 internal static class SegmentGroups
 {
-    /// <summary>The replacement keeps all files of a group open for a moment. The next compaction merges the results further.</summary>
+    /// <summary>
+    /// The maximum group size, because the swap briefly opens all files of a group. The next compaction merges the results further.
+    /// </summary>
     private static int SegmentsMax => Knob.Of(64, min: 2);
 
     public static IEnumerable<LogSegment[]> Of(LogSegment[] segments, long endOffset, LogConfig config)

@@ -3,14 +3,17 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Proves the result of a <see cref="SegmentMerge"/> before it replaces its sources. It reads both sides from their files again, so it
-/// relies on no buffer of the merge. The result must have every record that has to stay, unchanged, and nothing that the sources lack. Not
+/// Verifies the output of a <see cref="SegmentMerge"/> before it replaces the source segments. It rereads both from their files,
+/// independently of the merge's buffers. The output must contain every required record unchanged, and nothing that the sources lack. Not
 /// thread-safe.
 /// </summary>
-/// <param name="transactions">Not that of the merge: this one has seen only the sources of earlier checks.</param>
+/// <param name="transactions">A tracker separate from the merge's, which has processed only the sources of earlier checks.</param>
 internal sealed class MergeCheck(IDisk disk, BatchCompactor rules, CompactedTransactions transactions)
 {
-    /// <summary>Yields the size of each batch of the sources. Throws <see cref="InvalidDataException"/> at the first difference.</summary>
+    /// <summary>
+    /// Compares the merged segment with its sources, and yields each source batch's size. Throws <see cref="InvalidDataException"/> at the
+    /// first difference.
+    /// </summary>
     public IEnumerable<int> Run(LogSegment[] sources, LogSegment merged)
     {
         using var file = disk.Open(merged.Path, DiskOpen.ReadOnly);

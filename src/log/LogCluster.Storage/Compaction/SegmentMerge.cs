@@ -4,9 +4,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Compaction;
 
 /// <summary>
-/// Writes what remains of neighbouring segments into one new segment, whose files end with <c>.cleaned</c> until <see cref="PartitionLog"/>
-/// puts it into the place of the old ones. Works in steps, so that it disturbs nothing else. Not thread-safe; disposing deletes the files
-/// of a segment that was not used.
+/// Writes the retained records of adjacent segments into one new segment. Its files have the suffix <c>.cleaned</c> until
+/// <see cref="PartitionLog"/> swaps it in. It works in small steps so as not to delay other work. Not thread-safe; disposing deletes the
+/// files of an unused segment.
 /// </summary>
 /// <param name="read">Reads a source, and throws when it is damaged.</param>
 internal sealed class SegmentMerge(
@@ -33,7 +33,7 @@ internal sealed class SegmentMerge(
     public LogSegment Merged => _merged;
 
     /// <summary>
-    /// Yields after each batch, with the number of bytes that were read. Then the files of the new segment are complete and durable.
+    /// Runs the merge, and yields the size of each batch read. When the enumeration ends, the new segment is complete and durable.
     /// </summary>
     public IEnumerable<int> Run()
     {
@@ -57,8 +57,8 @@ internal sealed class SegmentMerge(
         var isObsolete = transactions.IsObsolete(view, out var aborted);
         if (aborted is { } transaction)
             _merged.Transactions.Add(transaction);
-        // The last batch says how far the segment reaches: after a crash in the middle of the replacement that decides which old segments
-        // go.
+        // The last batch defines the segment's end offset. After a crash during the swap, that offset determines which old segments to
+        // delete.
         var remaining = compactor.Compact(reader.Batch, view, isObsolete, mustStay: isLast || compactor.MustStay(view.Header));
         Invariant.Check(!isLast || !remaining.IsEmpty);
         _unwritten.Write(remaining.Span);
@@ -75,7 +75,7 @@ internal sealed class SegmentMerge(
         _unwritten.Clear();
     }
 
-    /// <summary>Deletes the files, unless they have their place in the log.</summary>
+    /// <summary>Deletes the temporary files, unless they were swapped into the log.</summary>
     public void Dispose()
     {
         _merged.Close();

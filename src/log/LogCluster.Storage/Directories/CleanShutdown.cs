@@ -5,28 +5,34 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// Closes a log directory so that the next start needs no recovery, and keeps the marker that says so. The marker stays until the first
-/// change, so a start that fails before costs no recovery. Thread-safe.
+/// Closes a log directory so that the next startup needs no recovery, and manages its clean shutdown marker. The marker remains until the
+/// first change, so a startup that fails earlier causes no recovery. Thread-safe.
 /// </summary>
 internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryThreads)
 {
-    /// <summary>Saving a log both computes and waits, so this many also help on two processors.</summary>
+    /// <summary>
+    /// The minimum thread count for saving logs. The work mixes CPU and I/O, so these threads help even on two processors.
+    /// </summary>
     private const int ClosingThreadsMin = 4;
 
-    /// <summary>Fewer logs are saved within milliseconds, so a flush meanwhile gains nothing.</summary>
+    /// <summary>
+    /// The number of unflushed logs at which a disk flush runs in parallel with saving. Fewer logs are saved within milliseconds.
+    /// </summary>
     private static int EarlyFlushLogsMin => Knob.Of(100);
 
     private readonly Lock _unmarking = new();
 
-    /// <summary>The marker is still there. One that cannot be read must go, too: the next start may be able to read it.</summary>
+    /// <summary>
+    /// True while the marker exists. An unreadable marker must be deleted too, because the next startup may be able to read it.
+    /// </summary>
     private volatile bool _isMarked = disk.FileExists(Path.Combine(directory, CleanShutdownMarker.FileName));
 
-    /// <summary>The broker epoch in the marker that the start found; null without a marker.</summary>
+    /// <summary>The broker epoch in the marker at startup; null if there was no marker.</summary>
     public long? PreviousBrokerEpoch { get; } = CleanShutdownMarker.Read(disk, directory);
 
     /// <summary>
-    /// Durably deletes the marker before the first change to a log or a checkpoint: from then on, a stop without a new marker is a crash.
-    /// Opening a log may remove leftovers, which the next start would do again.
+    /// Durably deletes the marker before the first change to a log or checkpoint, so that a later crash is detected. Leftover files do not
+    /// count, because the next startup would clean them up again.
     /// </summary>
     public void BeforeChange(string path)
     {
@@ -40,7 +46,7 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
         }
     }
 
-    /// <summary>Deleted files, and what is rebuilt from the log if it is missing or damaged.</summary>
+    /// <summary>Returns whether the name is that of a deleted file or directory, or of a file that can be rebuilt from the log.</summary>
     private static bool IsLeftover(string name) =>
         name.EndsWith(SegmentFile.Deleted, StringComparison.Ordinal)
         || name.EndsWith(SegmentFile.Snapshot, StringComparison.Ordinal)
@@ -50,7 +56,7 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
     /// <inheritdoc cref="LogDirectory.Close"/>
     public void Run(DirectoryLogs logs, LogJournal journal, long brokerEpoch)
     {
-        // A node that stops before its registration keeps the marker with the epoch of the last one.
+        // A node that stops before it registers retains the marker with its previous broker epoch.
         if (logs.IsOffline || (_isMarked && brokerEpoch == CleanShutdownMarker.NoBrokerEpoch))
             return;
         var all = logs.All();

@@ -3,7 +3,7 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// The logs of one <see cref="LogDirectory"/>, and how one is opened, created and removed. <see cref="Sync"/> guards the sets.
+/// Tracks, opens, creates and removes the logs of one <see cref="LogDirectory"/>. <see cref="Sync"/> guards the collections.
 /// </summary>
 internal sealed class DirectoryLogs
 {
@@ -40,7 +40,7 @@ internal sealed class DirectoryLogs
     /// <summary>The logs that serve their partitions.</summary>
     public SortedDictionary<TopicPartition, PartitionLog> Current { get; } = [];
 
-    /// <summary>See <see cref="FutureLogs"/>.</summary>
+    /// <summary>The copies of logs that are moving to this directory; see <see cref="FutureLogs"/>.</summary>
     public SortedDictionary<TopicPartition, PartitionLog> Futures { get; } = [];
 
     /// <summary>Logs that could not be opened, with the reason. Their files stay unchanged until they are set aside as strays.</summary>
@@ -152,7 +152,9 @@ internal sealed class DirectoryLogs
         return log;
     }
 
-    /// <summary>A directory that has appeared since the start must neither become the new log, nor be deleted with it.</summary>
+    /// <summary>
+    /// Renames an unexpected non-empty directory to a stray, so that it neither becomes the new log nor is deleted with it.
+    /// </summary>
     private void SetUnknownAside(string directory, TopicPartition partition)
     {
         if (Disk.ListFiles(directory).Count + Disk.ListDirectories(directory).Count == 0)
@@ -171,7 +173,7 @@ internal sealed class DirectoryLogs
                 return false;
             Checkpoints.OnLogRemoved();
             log.Dispose();
-            // An offline directory keeps the log: the next start finds that the metadata does not know it.
+            // An offline directory keeps the log: the next startup finds that the metadata does not know it.
             if (IsOffline)
                 return true;
             log.Journal.Leave();

@@ -2,7 +2,7 @@ using LogCluster.Storage.Journals;
 
 namespace LogCluster.Storage.Directories;
 
-/// <summary>Opens all logs of a directory at the start, side by side, and appends what only the journal has. Runs once.</summary>
+/// <summary>Opens all logs of a directory in parallel at startup, and replays the journal into them. Runs once.</summary>
 internal sealed class DirectoryRecovery(
     DirectoryLogs directory,
     LogJournal journal,
@@ -10,7 +10,7 @@ internal sealed class DirectoryRecovery(
     ILogDirectoryObserver? observer
 )
 {
-    /// <summary>A log is missing, too short, damaged, or could not be opened.</summary>
+    /// <summary>True if any log is missing, too short, corrupt, or could not be opened.</summary>
     public bool IsIncomplete { get; private set; }
 
     public JournalReport JournalReport { get; private set; } = JournalReport.Empty;
@@ -58,7 +58,10 @@ internal sealed class DirectoryRecovery(
         ReplayJournal();
     }
 
-    /// <summary>A link to a log on a disk that is not mounted. It fails to open, so no empty log takes its place.</summary>
+    /// <summary>
+    /// Returns whether a name is a dangling link to a log, as with an unmounted disk. Such a log fails to open, so no empty log replaces
+    /// it.
+    /// </summary>
     private bool IsBrokenLink(string name)
     {
         if (!PartitionDirectoryName.TryParse(name, out _))
@@ -79,8 +82,8 @@ internal sealed class DirectoryRecovery(
         (directory.Current.GetValueOrDefault(partition) ?? directory.Futures.GetValueOrDefault(partition))?.LogEndOffset ?? 0;
 
     /// <summary>
-    /// Recovery may have truncated a log below its recovery point. If the node crashed again before the next checkpoint, the old one would
-    /// say that the records which replace the truncated ones are durable, and compacted.
+    /// Rewrites the checkpoints if recovery truncated a log below its recovery point. Otherwise, after another crash, new records at those
+    /// offsets would wrongly count as durable and compacted.
     /// </summary>
     private void LowerCheckpoints()
     {
@@ -92,7 +95,7 @@ internal sealed class DirectoryRecovery(
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
-            // A full disk takes no new records either. The next regular checkpoint tries again.
+            // A full disk takes no new records either. The next regular checkpoint retries.
         }
     }
 
@@ -112,9 +115,7 @@ internal sealed class DirectoryRecovery(
             log.Journal.Attach(journal, replay.HasEntriesOf(log));
     }
 
-    /// <summary>
-    /// A log that cannot be opened makes only its partition unavailable; a fault of the device fails the whole directory.
-    /// </summary>
+    /// <summary>Opens one log. A failure makes only its partition unavailable, but a device error fails the whole directory.</summary>
     private void TryOpenLog(string name, TopicPartition partition, SortedDictionary<TopicPartition, PartitionLog> logs)
     {
         try

@@ -29,7 +29,7 @@ public sealed class FutureLogs
             return _logs.Futures.GetValueOrDefault(partition);
     }
 
-    /// <summary>The log that will replace the partition's log in another log directory, created if there is none.</summary>
+    /// <summary>Returns or creates the future log that will replace the partition's log in another log directory.</summary>
     public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs)
     {
         lock (_logs.Sync)
@@ -42,7 +42,7 @@ public sealed class FutureLogs
 
     public bool Delete(TopicPartition partition) => _logs.Remove(_logs.Futures, partition, PartitionDirectoryKind.Deleting);
 
-    /// <summary>Makes a future log the log of its partition, which has no other one.</summary>
+    /// <summary>Promotes a future log to the partition's current log. The partition must have no current log.</summary>
     public PartitionLog Promote(TopicPartition partition, long wallClockMs)
     {
         lock (_logs.Sync)
@@ -57,8 +57,8 @@ public sealed class FutureLogs
     }
 
     /// <summary>
-    /// The last step of a move: the log continues in the other directory, and its files here are deleted later. False if that is not
-    /// possible yet. The caller keeps others from looking for the log meanwhile.
+    /// Completes a move: switches the log to the target directory, and schedules its old files for deletion. Returns false if that is not
+    /// yet possible. The caller must block concurrent log lookups.
     /// </summary>
     internal bool TryMoveAway(LogMove move, long wallClockMs)
     {
@@ -91,8 +91,8 @@ public sealed class FutureLogs
     }
 
     /// <summary>
-    /// Gives a closed future log the name of the partition's log, and opens it. The checkpoints must have its offsets: only they hide
-    /// deleted records after a crash.
+    /// Renames a closed future log to the partition's directory name, and opens it. Its offsets must already be checkpointed, or a crash
+    /// would expose deleted records.
     /// </summary>
     private PartitionLog RenameFuture(TopicPartition partition, long wallClockMs)
     {
@@ -117,7 +117,7 @@ public sealed class FutureLogs
         }
         catch (IOException)
         {
-            // The next start finds the log in two directories, and keeps the other one.
+            // The next startup finds the log in two directories, and keeps the other one.
         }
     }
 }

@@ -1,26 +1,26 @@
 namespace LogCluster.Storage.Directories;
 
-/// <summary>Hears what happens to log directories. It is called on any thread and within locks, so it may only take a note.</summary>
+/// <summary>Receives log directory events. Methods run on any thread and under locks, so they must only record the event.</summary>
 public interface ILogDirectoryObserver
 {
-    /// <summary>The next log is about to be opened.</summary>
+    /// <summary>Called before each log is opened.</summary>
     void OnOpening(RecoveryProgress progress) { }
 
-    /// <summary>A log was damaged when it was opened; see its <see cref="PartitionLog.RecoveryReport"/>.</summary>
+    /// <summary>Called when opening a log found corruption; see its <see cref="PartitionLog.RecoveryReport"/>.</summary>
     void OnDamaged(PartitionLog log) { }
 
-    /// <summary>A log could not be opened.</summary>
+    /// <summary>Called when a log could not be opened.</summary>
     void OnUnopened(TopicPartition partition, Exception fault) { }
 
-    /// <summary>An unknown directory had the name of a new log, and is now a stray.</summary>
+    /// <summary>Called when an unknown directory was renamed to a stray, because it had the name of a new log.</summary>
     void OnUnknownSetAside(string path) { }
 
-    /// <summary>The directory went offline. Called once for it.</summary>
+    /// <summary>Called once when a log directory goes offline.</summary>
     void OnFailed(LogDirectory directory) { }
 
-    /// <summary>A change failed because the disk is full.</summary>
+    /// <summary>Called when a write fails because the disk is full.</summary>
     void OnFull(LogDirectory directory) { }
 }
 
-/// <summary>How many of the logs of a directory are open, while it is being opened.</summary>
+/// <summary>The progress of opening a log directory's logs at startup.</summary>
 public sealed record RecoveryProgress(string Directory, int OpenCount, int Count);

@@ -2,10 +2,10 @@ using LogCluster.Storage.Journals;
 
 namespace LogCluster.Storage.Directories;
 
-/// <summary>Flushes the logs that the journal asks for, and deletes the files that it no longer needs.</summary>
+/// <summary>Flushes logs at the journal's request, and deletes obsolete journal files.</summary>
 internal static class JournalMaintenance
 {
-    /// <summary>More logs than this are flushed with their whole disk, which takes less time.</summary>
+    /// <summary>The maximum number of logs to flush individually. For more logs, flushing the whole file system is faster.</summary>
     private static int FlushedSinglyMax => Knob.Of(8);
 
     public static void Run(LogJournal journal, WatchedDisk disk, string directory)
@@ -26,7 +26,7 @@ internal static class JournalMaintenance
         journal.Trim();
     }
 
-    /// <summary>Returns the fault if a log could not be flushed for lack of file descriptors.</summary>
+    /// <summary>Flushes the logs. Returns the exception if a flush failed for lack of file descriptors; otherwise null.</summary>
     private static IOException? Flush(List<PartitionLog> logs, WatchedDisk disk, string directory)
     {
         IOException? shortage = null;
@@ -59,7 +59,8 @@ internal static class JournalMaintenance
     }
 
     /// <summary>
-    /// Flushes the whole disk of a directory. After a failure no later flush proves anything, and all logs depend on this one.
+    /// Flushes the directory's whole file system. A failure takes the directory offline, because it affects all logs and later flushes
+    /// cannot be trusted.
     /// </summary>
     private static bool TryFlushAll(WatchedDisk disk, string directory)
     {

@@ -4,10 +4,10 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// Appends to each log what the journal has beyond its end, after a crash and before others use the logs. The journal has entries of a log
-/// from before and after truncations; what was there last counts. Used once.
+/// Replays the journal during crash recovery, before the logs are in use: appends the journaled batches beyond each log's end offset. If a
+/// truncation left several entries for an offset, the latest one applies. Single use.
 /// </summary>
-/// <param name="unopened">Logs that could not be opened: their entries stay for the next start.</param>
+/// <param name="unopened">Logs that could not be opened: their entries stay for the next startup.</param>
 internal sealed class JournalReplay(
     IDisk disk,
     string directory,
@@ -23,7 +23,7 @@ internal sealed class JournalReplay(
     private readonly List<TopicPartition> _incomplete = [];
     private long _bytes;
 
-    /// <summary>Logs that could not take their entries, with the reason. They must not be used before the next start.</summary>
+    /// <summary>The logs whose replay failed, with the error. They must not be used until the next startup.</summary>
     public SortedDictionary<TopicPartition, IOException> Failed { get; } = [];
 
     public bool HasEntriesOf(PartitionLog log) => _pieces.ContainsKey(log);
@@ -56,7 +56,7 @@ internal sealed class JournalReplay(
         }
     }
 
-    /// <summary>Returns the number after that of the last frame.</summary>
+    /// <summary>Collects the entries of one journal file, and returns the next frame number.</summary>
     private long Read(string path, long firstFrame, int syncMarker, bool isLast)
     {
         var handle = disk.Open(path, DiskOpen.Existing);
@@ -73,7 +73,9 @@ internal sealed class JournalReplay(
         return Math.Max(reader.NextFrame, firstFrame + 1);
     }
 
-    /// <summary>The next start finds newer files behind this one, and would take the end for damage.</summary>
+    /// <summary>
+    /// Truncates a torn write at the end of a file. Once newer files exist, the next startup would mistake it for corruption.
+    /// </summary>
     private static void RemoveTornEnd(IDiskFile handle, long position)
     {
         handle.SetLength(position);
@@ -139,7 +141,7 @@ internal sealed class JournalReplay(
         }
     }
 
-    /// <summary>Appends what the log lacks. Returns false when it must not get the entries that follow either.</summary>
+    /// <summary>Appends the batches of an entry that the log lacks. Returns false if the replay of this log must stop.</summary>
     private bool TryRestore(PartitionLog log, Piece piece)
     {
         var buffer = BytePool.Rent(piece.LengthBytes);
@@ -148,7 +150,7 @@ internal sealed class JournalReplay(
             var bytes = buffer.AsMemory(0, piece.File.Read(piece.Position, buffer.AsSpan(0, piece.LengthBytes)));
             if (FindMissing(bytes.Span, log.LogEndOffset, piece.End) is not var (first, missing))
                 return true;
-            // The log went on under a later leader. Kafka may have used the directory meanwhile.
+            // The log continued in a later leader epoch. Kafka may have used the directory meanwhile.
             if (first.LeaderEpoch < log.LeaderEpochs.Latest)
                 return false;
             // An empty log may start in the middle of a batch, after its records were deleted.
@@ -171,7 +173,7 @@ internal sealed class JournalReplay(
         }
     }
 
-    /// <summary>The batches that end between the two offsets; null without any.</summary>
+    /// <summary>Finds the batches that end between two offsets; null if there are none.</summary>
     private static (RecordBatchHeader First, Range Bytes)? FindMissing(ReadOnlySpan<byte> bytes, long from, long end)
     {
         (RecordBatchHeader First, Range Bytes)? missing = null;
@@ -187,7 +189,7 @@ internal sealed class JournalReplay(
         return missing;
     }
 
-    /// <param name="entry">With at least one batch.</param>
+    /// <param name="entry">A journal entry with at least one batch.</param>
     private sealed class Piece(IDiskFile file, JournalEntry entry)
     {
         public IDiskFile File => file;
@@ -198,17 +200,17 @@ internal sealed class JournalReplay(
 
         public long From => entry.From;
 
-        /// <summary>Batches that end above were truncated later.</summary>
+        /// <summary>The offset up to which this entry is valid. Batches beyond it were later truncated.</summary>
         public long End { get; set; } = entry.End;
 
         public bool IsRestored { get; set; }
     }
 }
 
-/// <summary>What a start found in the journal after a crash. Empty after a clean stop.</summary>
-/// <param name="LogCount">The logs that lacked batches.</param>
-/// <param name="Bytes">Of these batches.</param>
-/// <param name="DamagedFiles">Files in which sound entries follow a damaged one.</param>
+/// <summary>The result of the journal replay at startup. Empty after a clean shutdown.</summary>
+/// <param name="LogCount">The number of logs to which batches were restored.</param>
+/// <param name="Bytes">The total size of the restored batches.</param>
+/// <param name="DamagedFiles">Files in which valid entries follow a damaged one.</param>
 /// <param name="Incomplete">Logs that still lack acknowledged batches.</param>
 public sealed record JournalReport(int LogCount, long Bytes, IReadOnlyList<string> DamagedFiles, IReadOnlyList<TopicPartition> Incomplete)
 {

@@ -3,8 +3,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// The checkpoint files of one log directory: recovery points, log start offsets and high watermarks. What they said before this start is
-/// used to open the logs; after that they are only written. Thread-safe.
+/// Manages a log directory's checkpoint files: recovery points, log start offsets and high watermarks. The values read at startup are used
+/// to open the logs. Thread-safe.
 /// </summary>
 internal sealed class LogCheckpoints
 {
@@ -24,7 +24,9 @@ internal sealed class LogCheckpoints
     private int _removedCount;
 
     /// <param name="logs">Returns the logs that the directory has now.</param>
-    /// <param name="unopened">Returns the logs that could not be opened. They keep their entries for the start that opens them.</param>
+    /// <param name="unopened">
+    /// Returns the partitions whose logs could not be opened. Their entries are preserved for a later startup.
+    /// </param>
     public LogCheckpoints(IDisk disk, string directory, Func<IReadOnlyList<PartitionLog>> logs, Func<HashSet<TopicPartition>> unopened)
     {
         (_disk, _directory, _logs, _unopened) = (disk, directory, logs, unopened);
@@ -37,15 +39,15 @@ internal sealed class LogCheckpoints
         _withHighWatermark = [.. HighWatermarks.Keys];
     }
 
-    /// <summary>The high watermarks that the checkpoint had at the start.</summary>
+    /// <summary>The checkpointed high watermarks at startup.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks { get; }
 
-    /// <summary>The recovery points that the checkpoint had at the start.</summary>
+    /// <summary>The checkpointed recovery points at startup.</summary>
     public IReadOnlyDictionary<TopicPartition, long> RecoveryPoints => _recoveryPoints;
 
     public long RecoveryPointOf(TopicPartition partition) => _recoveryPoints.GetValueOrDefault(partition);
 
-    /// <summary>Null for a log that had no entry.</summary>
+    /// <summary>Returns a partition's checkpointed log start offset, or null if it has none.</summary>
     public long? LogStartOffsetOf(TopicPartition partition) => _logStarts.TryGetValue(partition, out var offset) ? offset : null;
 
     /// <summary>Returns the offset up to which a log was compacted; null if it never was.</summary>
@@ -53,7 +55,7 @@ internal sealed class LogCheckpoints
 
     private SortedDictionary<TopicPartition, long> Read(string file) => OffsetCheckpoint.Read(_disk, Path.Combine(_directory, file));
 
-    /// <summary>Writes recovery points and log start offsets, again if a log is removed meanwhile.</summary>
+    /// <summary>Writes the recovery points and log start offsets. Repeats if a log is removed concurrently.</summary>
     public void Write()
     {
         int removedCount;
@@ -79,7 +81,7 @@ internal sealed class LogCheckpoints
         } while (removedCount != Volatile.Read(ref _removedCount));
     }
 
-    /// <summary>Most directories have no compacted log, and then no such file.</summary>
+    /// <summary>Writes the cleaner checkpoint. Skips it for the common case of a directory without compacted logs.</summary>
     private void WriteCompactedOffsets(IReadOnlyList<PartitionLog> logs, HashSet<TopicPartition> unopened)
     {
         var compacted = logs.Where(log => log.CompactedOffset is not null)
@@ -111,8 +113,8 @@ internal sealed class LogCheckpoints
     public void OnLogRemoved() => Interlocked.Increment(ref _removedCount);
 
     /// <summary>
-    /// Removes the entries of a former log of this partition before a new one is created. After a crash the new log would otherwise count
-    /// as flushed and committed up to the offsets of the former one. Under the lock of the directory.
+    /// Removes a partition's stale entries before a new log is created for it. Otherwise, after a crash, the new log would count as flushed
+    /// and committed up to the old offsets. Requires the directory lock.
     /// </summary>
     public void RemoveFormer(TopicPartition partition)
     {

@@ -5,27 +5,26 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// One entry of <c>log.dirs</c>: its lock against a second process, its identity, the logs of its partitions and their checkpoints. Opening
-/// it opens every log, and recovers them after a crash. <see cref="Close"/> leaves the marker of a clean stop, unless a log has failed.
-/// A fault of the device takes the directory offline
-/// permanently (KIP-112): nothing in it changes any more.
-/// <para>Thread-safe. Changing the set of logs and finding a log both take a lock, so keep the log that you found.</para>
+/// One directory of <c>log.dirs</c>, with its process lock, identity, partition logs and checkpoints. Opening it opens all logs, and
+/// recovers them after a crash. <see cref="Close"/> writes the clean shutdown marker, unless a log has failed. A device error takes the
+/// directory offline permanently (KIP-112), and it then rejects all changes.
+/// <para>Thread-safe. Log lookups share a lock with log creation and removal, so callers should cache the result.</para>
 /// </summary>
 public sealed class LogDirectory : IDisposable
 {
     public const string LockFile = ".lock";
     public const string MetadataTopic = "__cluster_metadata";
 
-    /// <summary>EAGAIN on Linux: the error number of a directory that another process uses.</summary>
+    /// <summary>The error code for a directory that another process has locked: EAGAIN on Linux.</summary>
     public const int LockedCode = 11;
 
-    /// <summary>With less free space a directory counts as full: the next appends to its logs would fail.</summary>
+    /// <summary>The free space below which a directory counts as full, because the next appends would fail.</summary>
     private const long FreeBytesMin = 4 << 20;
 
-    /// <summary>A large disk is not short of space while it has so much, which lasts for several seconds at any rate of writes.</summary>
+    /// <summary>The free space that is sufficient for a disk of any size. It lasts several seconds at any write throughput.</summary>
     private const long AmpleBytes = 4L << 30;
 
-    /// <summary>Enough for the swing of the journal, and for a few segments of a queue.</summary>
+    /// <summary>The maximum headroom, which covers fluctuations in the journal size and a few queue segments.</summary>
     private const long HeadroomBytesMax = 512L << 20;
 
     private readonly WatchedDisk _disk;
@@ -70,7 +69,9 @@ public sealed class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>Keeps other processes out of a directory until it is disposed. Throws IOException when one uses it.</summary>
+    /// <summary>
+    /// Locks a directory against other processes until the result is disposed. Throws IOException if it is already locked.
+    /// </summary>
     public static IDisposable TakeLock(IDisk disk, string path) =>
         disk.TryLock(System.IO.Path.Combine(path, LockFile))
         ?? throw new IOException($"{path} is locked: another process uses it", LockedCode);
@@ -91,12 +92,14 @@ public sealed class LogDirectory : IDisposable
     /// <inheritdoc cref="WatchedDisk.IsStalled"/>
     public bool IsStalled(TimeSpan interval, TimeSpan limit) => _disk.IsStalled(interval, limit);
 
-    /// <summary>From now on the directory also goes offline when it takes no new files, whatever the reason.</summary>
+    /// <summary>
+    /// Makes the directory also go offline when files can no longer be created in it, unless disk space or file descriptors ran out.
+    /// </summary>
     internal void FailWhenUnwritable() => _disk.ProbedDirectory = Path;
 
     /// <summary>
-    /// The broker epoch of the last clean stop. Null after a crash, at the first start, and when a log is missing, too short, damaged or
-    /// could not be opened: the controller must then not assume that this broker has every record.
+    /// The broker epoch of the last clean shutdown. Null after a crash, at the first start, and when a log is missing, too short, damaged
+    /// or could not be opened: the controller must then not assume that this broker has every record.
     /// </summary>
     public long? PreviousBrokerEpoch => _recovery.IsIncomplete ? null : _shutdown.PreviousBrokerEpoch;
 
@@ -105,14 +108,14 @@ public sealed class LogDirectory : IDisposable
     /// <summary>The shared journal of topics with flush.policy=group.</summary>
     public LogJournal Journal { get; }
 
-    /// <summary>What a crash had left in the journal.</summary>
+    /// <summary>The result of the journal replay at startup.</summary>
     public JournalReport JournalReport => _recovery.JournalReport;
 
     public FutureLogs Futures { get; }
 
     public ReplacementLogs Replacements { get; }
 
-    /// <summary>The high watermarks that were last written before this start.</summary>
+    /// <summary>The checkpointed high watermarks at startup.</summary>
     public IReadOnlyDictionary<TopicPartition, long> HighWatermarks => _logs.Checkpoints.HighWatermarks;
 
     /// <summary>The logs in this directory, by topic and partition, without the metadata log and future logs.</summary>
@@ -160,8 +163,8 @@ public sealed class LogDirectory : IDisposable
     public (long TotalBytes, long UsableBytes) Capacity => (_disk.GetTotalBytes(Path), _disk.GetFreeBytes(Path));
 
     /// <summary>
-    /// False when the disk is nearly full, or does not respond. A fault of the device fails the directory: that is how a volume that was
-    /// mounted over it is noticed while appends only use open files.
+    /// False if the disk is nearly full or cannot be queried. A device error takes the directory offline. This detects a volume mounted
+    /// over the directory, which appends to open files would not notice.
     /// </summary>
     public bool HasFreeSpace
     {
@@ -181,14 +184,14 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// Less than a quarter of the disk is free, and less than 4 GiB. Data that is only kept as a courtesy should go then. False if the disk
-    /// does not respond.
+    /// True if free space is below both a quarter of the disk and 4 GiB, so that optional data should be deleted. False if the disk cannot
+    /// be queried.
     /// </summary>
     public bool IsShortOfSpace => HasLessFree(totalBytes => Math.Min(totalBytes / 4, AmpleBytes));
 
     /// <summary>
-    /// Beside these bytes, less than an eighth of the disk is free, and less than 512 MiB. That headroom is for records that must be
-    /// written before others can go. False if the disk does not respond.
+    /// Returns whether writing <c>neededBytes</c> would leave less free space than both an eighth of the disk and 512 MiB. This headroom is
+    /// for records that must be written before others can be deleted. False if the disk cannot be queried.
     /// </summary>
     public bool LacksHeadroom(long neededBytes = 0) => HasLessFree(totalBytes => neededBytes + HeadroomOf(totalBytes));
 
@@ -235,7 +238,7 @@ public sealed class LogDirectory : IDisposable
         }
         catch (IOException)
         {
-            // The next start finds no id either, and gets it from the metadata again.
+            // The next startup finds no id either, and gets it from the metadata again.
         }
     }
 
@@ -261,8 +264,8 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// The log of a partition, created if there is none. A new log becomes durable with its first flush, as a topic may have thousands. The
-    /// caller compares <see cref="PartitionLog.TopicId"/>: the log may belong to a deleted topic of the same name.
+    /// Returns or creates a partition's log. A new log becomes durable only with its first flush, because a topic may have thousands of
+    /// partitions. The caller must check <see cref="PartitionLog.TopicId"/>: the log may belong to a deleted topic of the same name.
     /// </summary>
     public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs)
     {
@@ -280,7 +283,7 @@ public sealed class LogDirectory : IDisposable
     /// The Raft log of the cluster's metadata, opened on first use. It is not among <see cref="Logs"/> and in no checkpoint, but closes
     /// with the directory.
     /// </summary>
-    /// <param name="isOnlyCopy">No other node has it: see <see cref="LogOpenOptions.IsOnlyCopy"/>.</param>
+    /// <param name="isOnlyCopy">True if no other node replicates this log; see <see cref="LogOpenOptions.IsOnlyCopy"/>.</param>
     public PartitionLog OpenMetadataLog(LogConfig config, long wallClockMs, bool isOnlyCopy = false)
     {
         lock (_logs.Sync)
@@ -303,7 +306,7 @@ public sealed class LogDirectory : IDisposable
     /// <summary>Removes the log at once; <see cref="PurgeDeleted"/> deletes its files after file.delete.delay.ms.</summary>
     public bool Delete(TopicPartition partition) => _logs.Remove(_logs.Current, partition, PartitionDirectoryKind.Deleting);
 
-    /// <summary>Removes a log that the metadata does not know or that is damaged, and keeps its files as a stray directory.</summary>
+    /// <summary>Removes a log that is corrupt or not in the metadata, and preserves its files as a stray directory.</summary>
     public bool MarkStray(TopicPartition partition)
     {
         lock (_logs.Sync)
@@ -341,8 +344,8 @@ public sealed class LogDirectory : IDisposable
     public void MaintainJournal() => JournalMaintenance.Run(Journal, _disk, Path);
 
     /// <summary>
-    /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean stop. A failed log, or a failure here, leaves
-    /// no marker.
+    /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean shutdown. A failed log, or a failure here,
+    /// leaves no marker.
     /// </summary>
     public void Close(long brokerEpoch)
     {
@@ -361,7 +364,7 @@ public sealed class LogDirectory : IDisposable
 
     private void DisposeLogs() => _logs.All().ForEach(log => log.Dispose());
 
-    /// <summary>Closes files and lock without saving anything: the next start treats this as a crash.</summary>
+    /// <summary>Closes files and lock without saving anything: the next startup treats this as a crash.</summary>
     public void Dispose()
     {
         lock (_logs.Sync)

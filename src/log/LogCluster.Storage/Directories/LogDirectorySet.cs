@@ -3,8 +3,8 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// All log directories of a node (<c>log.dirs</c>, KIP-112, KIP-858). Each may have a device of its own, so one that fails goes offline
-/// alone. The first one holds the metadata log. The log of a partition is in one of them. Thread-safe; the owner calls <see cref="Close"/>.
+/// All log directories of a node (<c>log.dirs</c>, KIP-112, KIP-858). Each may be on its own device, and goes offline independently. The
+/// first contains the metadata log, and each partition's log is in one directory. Thread-safe; the owner calls <see cref="Close"/>.
 /// </summary>
 public sealed class LogDirectorySet : IDisposable
 {
@@ -17,7 +17,7 @@ public sealed class LogDirectorySet : IDisposable
     /// <summary>All opened directories, in the order of the configuration, including those that are offline by now.</summary>
     public IReadOnlyList<LogDirectory> All { get; private set; }
 
-    /// <summary>The directories that were offline from the start.</summary>
+    /// <summary>The directories that could not be opened at startup.</summary>
     public IReadOnlyList<UnopenedDirectory> Unopened { get; private set; }
 
     /// <summary>The directory with the metadata log; the node cannot run without it.</summary>
@@ -33,19 +33,19 @@ public sealed class LogDirectorySet : IDisposable
 
     public IEnumerable<LogDirectory> Online => All.Where(directory => !directory.IsOffline);
 
-    /// <summary>Whether there may be logs that this set does not show.</summary>
+    /// <summary>True if any directory is offline, so that some logs may be missing from this set.</summary>
     public bool HasOffline => Unopened.Count > 0 || All.Any(directory => directory.IsOffline);
 
-    /// <summary>The broker epoch of the last clean stop; null unless every directory has the same one.</summary>
+    /// <summary>The broker epoch of the last clean shutdown; null unless every directory has the same one.</summary>
     public long? PreviousBrokerEpoch =>
         Unopened.Count == 0 && ForPartitions.Select(directory => directory.PreviousBrokerEpoch).Distinct().ToList() is [var epoch]
             ? epoch
             : null;
 
     /// <summary>
-    /// Opens the directories and creates those that are missing. Skips a directory with any fault, except the first. Throws for that
-    /// one, and IOException when another process uses one of them.
-    /// A partition may have logs in two of them, see <see cref="SetDuplicatesAside"/>.
+    /// Opens the log directories, and creates missing ones. A failure of the first directory throws; other failed directories are skipped.
+    /// Throws IOException if another process has locked any directory. A partition may have duplicate logs; see
+    /// <see cref="SetDuplicatesAside"/>.
     /// </summary>
     public static LogDirectorySet Open(
         IDisk disk,
@@ -58,7 +58,7 @@ public sealed class LogDirectorySet : IDisposable
         var faults = new UnopenedDirectory?[paths.Count];
         try
         {
-            // Each may have a device of its own, so they recover side by side. A Random is for one thread.
+            // Each may have a device of its own, so they recover in parallel. A Random is for one thread.
             var ownOptions = paths.Select(_ => options with { Random = new Random(options.Random.Next()) }).ToList();
             disk.RunInParallel(
                 [
@@ -82,7 +82,7 @@ public sealed class LogDirectorySet : IDisposable
                 paths.Count
             );
             var opened = directories.OfType<LogDirectory>().ToList();
-            // The node ends with the first directory, so that one fails only with its device.
+            // A failure of the first directory stops the node, so only a device error fails that directory.
             foreach (var directory in opened.Skip(1))
                 directory.FailWhenUnwritable();
             var set = new LogDirectorySet(opened, [.. faults.OfType<UnopenedDirectory>()]);
@@ -96,12 +96,14 @@ public sealed class LogDirectorySet : IDisposable
         }
     }
 
-    /// <summary>True for any fault of a directory, except that another process uses it: then the node may be running twice.</summary>
+    /// <summary>
+    /// Returns whether an error affects only its directory. A lock held by another process does not qualify: the node may be running twice.
+    /// </summary>
     public static bool CostsOnlyItsDirectory(Exception fault) =>
         fault is InvalidDataException or IOException { HResult: not LogDirectory.LockedCode };
 
     /// <summary>
-    /// Closes a directory other than the first, as if it could not be opened. Only during the start, before logs are in use.
+    /// Closes a directory other than the first, and treats it as unopened. Call it only during startup, before logs are in use.
     /// </summary>
     public void Exclude(LogDirectory directory, string reason)
     {
@@ -170,7 +172,9 @@ public sealed class LogDirectorySet : IDisposable
             return All.Select(directory => directory.Find(partition)).FirstOrDefault(log => log is not null);
     }
 
-    /// <summary>See <see cref="LogDirectory.OpenFailureOf"/>.</summary>
+    /// <summary>
+    /// Returns the error that prevented opening a partition's log, or null; see <see cref="LogDirectory.OpenFailureOf"/>.
+    /// </summary>
     public Exception? OpenFailureOf(TopicPartition partition) =>
         All.Select(directory => directory.OpenFailureOf(partition)).FirstOrDefault(reason => reason is not null);
 
@@ -178,8 +182,8 @@ public sealed class LogDirectorySet : IDisposable
     public IEnumerable<PartitionLog> Logs => All.SelectMany(directory => directory.Logs);
 
     /// <summary>
-    /// The log of a partition, created if there is none: in a directory with free space, preferably the one with this id, else the one with
-    /// the fewest logs. Throws IOException when no directory can create it.
+    /// Returns or creates a partition's log. Among directories with free space, it chooses <c>preferred</c>, or else the one with the
+    /// fewest logs. Throws IOException if no directory can create the log.
     /// </summary>
     public PartitionLog GetOrCreate(TopicPartition partition, Uuid topicId, LogConfig config, long wallClockMs, Uuid preferred = default)
     {
@@ -191,7 +195,7 @@ public sealed class LogDirectorySet : IDisposable
     {
         IOException? fault = null;
         var open = OnlineForPartitions.Where(directory => !directory.IsCordoned || directory.Id == preferred).ToList();
-        // The controller gives new partitions to a broker without such a directory only if somebody asks for it.
+        // If all directories are cordoned, the controller assigns new partitions to this broker only on explicit request.
         var candidates = open.Count > 0 ? open : [.. OnlineForPartitions];
         foreach (
             var directory in candidates
@@ -216,10 +220,12 @@ public sealed class LogDirectorySet : IDisposable
 
     public void Delete(TopicPartition partition) => Remove(partition, directory => directory.Delete(partition));
 
-    /// <summary>See <see cref="LogDirectory.MarkStray"/>.</summary>
+    /// <summary>Removes a partition's log but preserves its files; see <see cref="LogDirectory.MarkStray"/>.</summary>
     public void MarkStray(TopicPartition partition) => Remove(partition, directory => directory.MarkStray(partition));
 
-    /// <summary>Removes the future log first: alone it could be taken for the log.</summary>
+    /// <summary>
+    /// Removes a partition's logs. The future log is deleted first, because alone it could be mistaken for the current log.
+    /// </summary>
     private void Remove(TopicPartition partition, Action<LogDirectory> remove)
     {
         lock (_places)
@@ -253,8 +259,8 @@ public sealed class LogDirectorySet : IDisposable
             .FirstOrDefault(move => move is not null);
 
     /// <summary>
-    /// Begins to move a log to another directory; see <see cref="LogMove"/>. A move to a third directory ends, and a move to the log's own
-    /// directory only does that. Throws <see cref="IOException"/>.
+    /// Starts moving a log to another directory (<see cref="LogMove"/>), and cancels any move to a different target. If the target is the
+    /// log's own directory, it only cancels. Throws <see cref="IOException"/>.
     /// </summary>
     public void BeginMove(PartitionLog log, LogDirectory target, Uuid topicId, long wallClockMs)
     {
@@ -274,12 +280,12 @@ public sealed class LogDirectorySet : IDisposable
         }
     }
 
-    /// <summary>Ends a move in progress; the log stays where it is. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Cancels a move in progress. Throws <see cref="IOException"/>.</summary>
     public void EndMove(PartitionLog log, long wallClockMs) => BeginMove(log, Of(log), Uuid.Zero, wallClockMs);
 
     /// <summary>
-    /// Lets the future log take the place of the log. False if it lacks too much, or if the log cannot move now. Appends wait for some
-    /// milliseconds. Throws <see cref="IOException"/>; the log has failed then if the fault came in the very last step.
+    /// Completes a move by replacing the log with its future log, which blocks appends for a few milliseconds. Returns false if the future
+    /// log lags too far, or the log cannot move now. Throws <see cref="IOException"/>; an error in the final step also fails the log.
     /// </summary>
     public bool TryFinish(LogMove move, long wallClockMs)
     {
@@ -302,8 +308,8 @@ public sealed class LogDirectorySet : IDisposable
     public bool HasFuture(TopicPartition partition) => All.Any(directory => directory.Futures.Find(partition) is not null);
 
     /// <summary>
-    /// Call it for a partition that lost its log during a move. Its future log becomes the log if the controller knows its directory: it
-    /// had nearly all records then (KIP-858). Any other one is deleted.
+    /// Recovers a partition that lost its log during a move. Promotes the future log if the controller has assigned its directory, because
+    /// it had then nearly caught up (KIP-858). Deletes any other future log.
     /// </summary>
     public void RecoverFuture(TopicPartition partition, Uuid topicId, Uuid directoryId, long wallClockMs)
     {
@@ -322,9 +328,9 @@ public sealed class LogDirectorySet : IDisposable
     }
 
     /// <summary>
-    /// Sets aside all logs of a partition but one, and returns whether there were others. A partition gets a second log when it is created
-    /// again, or comes back to this node, while the directory of the first one is offline. A crash at the end of a move also leaves two.
-    /// The right one belongs to the topic and is where the metadata says.
+    /// Marks a partition's duplicate logs as strays, and returns whether there were any. It retains the log with the matching topic id in
+    /// the assigned directory. Duplicates arise when a partition is recreated or reassigned here while its old directory is offline, or
+    /// after a crash at the end of a move.
     /// </summary>
     /// <param name="assigned">The id of the directory in the metadata. If no log is there, the newest one stays.</param>
     public bool SetDuplicatesAside(TopicPartition partition, Uuid topicId, Uuid assigned)
@@ -341,10 +347,10 @@ public sealed class LogDirectorySet : IDisposable
         return others.Count > 0;
     }
 
-    /// <summary>See <see cref="LogDirectory.DeleteLatestStray"/>.</summary>
+    /// <summary>Deletes a partition's most recent stray log; see <see cref="LogDirectory.DeleteLatestStray"/>.</summary>
     public void DeleteLatestStray(TopicPartition partition) => Each(directory => directory.DeleteLatestStray(partition));
 
-    /// <summary>The high watermark that was last written before this start; 0 if there was none.</summary>
+    /// <summary>Returns a log's checkpointed high watermark at startup, or 0 if it had none.</summary>
     public long HighWatermarkOf(PartitionLog log) => Of(log).HighWatermarks.GetValueOrDefault(log.Partition);
 
     public void PurgeDeleted(long monotonicMs) => Each(directory => directory.PurgeDeleted(monotonicMs));
@@ -380,7 +386,7 @@ public sealed class LogDirectorySet : IDisposable
             throw new IOException(fault.Message, fault);
     }
 
-    /// <summary>See <see cref="LogDirectory.Close"/>.</summary>
+    /// <summary>Shuts down all log directories cleanly; see <see cref="LogDirectory.Close"/>.</summary>
     public void Close(long brokerEpoch)
     {
         try
@@ -401,5 +407,5 @@ public sealed class LogDirectorySet : IDisposable
     }
 }
 
-/// <summary>A log directory that is offline since the start, and why.</summary>
+/// <summary>A log directory that could not be opened at startup, with the reason.</summary>
 public sealed record UnopenedDirectory(string Path, string Reason);

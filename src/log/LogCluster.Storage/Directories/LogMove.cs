@@ -4,18 +4,18 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// The move of a log to another log directory of its node (KIP-113). The future log there follows the log, as a follower does with its
-/// leader's, and in the end takes its place. The log stays in use all the time. This object holds no state of its own: the future log
-/// survives restarts. Used by one caller at a time.
+/// Moves a log to another log directory on the same node (KIP-113). A future log in the target directory replicates the log like a
+/// follower, and finally replaces it. The log remains available throughout. All progress is in the future log, so it survives restarts. Not
+/// thread-safe.
 /// </summary>
 public sealed class LogMove
 {
     public static int StepBytes => Knob.Of(1 << 20, min: 1_024);
 
-    /// <summary>Appends wait for the last steps of a move, so these must be few.</summary>
+    /// <summary>The maximum number of final copy steps, during which appends are blocked.</summary>
     private const int LastStepsMax = 4;
 
-    /// <summary>The steps in which the copy may catch up with what was appended during its flush.</summary>
+    /// <summary>The maximum number of copy steps for catching up with records appended while the future log was flushed.</summary>
     private const int CatchUpStepsMax = 50;
 
     private readonly PartitionLog _future;
@@ -32,7 +32,7 @@ public sealed class LogMove
     /// <summary>The offset of the next record to copy.</summary>
     public long NextOffset => _future.LogEndOffset;
 
-    /// <summary>Bytes that the future log has now.</summary>
+    /// <summary>The current size of the future log.</summary>
     public long SizeBytes => _future.SizeBytes;
 
     /// <summary>
@@ -81,7 +81,9 @@ public sealed class LogMove
         throw new IOException($"{_future.Directory} differs at offset {from} from what was written to it");
     }
 
-    /// <summary>Reads the last append back, because the copy will replace the log. It may have ended before a damaged batch.</summary>
+    /// <summary>
+    /// Verifies the last append by reading it back, because the copy will replace the log. The append may have stopped at a corrupt batch.
+    /// </summary>
     private bool FutureHas(long offset, ReadOnlySpan<byte> batches)
     {
         using var slice = _future.Read(offset, batches.Length).Slice;
@@ -115,7 +117,9 @@ public sealed class LogMove
         _future.FlushIfDue(monotonicMs: 0);
     }
 
-    /// <summary>The copy gets only what the disk has, with the producers and the epochs at its start.</summary>
+    /// <summary>
+    /// Restarts the future log at a tiered log's first local segment, with the producer state and leader epochs at that offset.
+    /// </summary>
     private void StartBehindRemotePart(long wallClockMs)
     {
         var (view, epochs, _) = Log.Tier.Snapshot();
@@ -129,8 +133,8 @@ public sealed class LogMove
     }
 
     /// <summary>
-    /// Where the latest epoch of the copy ended in the log, as between replicas (KIP-101). When the log does not know that epoch any more,
-    /// the end of the latest one that both have.
+    /// Returns the offset up to which the future log matches the log, using leader epochs as replicas do (KIP-101). If the log no longer
+    /// has the future log's latest epoch, returns the end of their latest common epoch.
     /// </summary>
     private long FindSharedEnd()
     {
@@ -145,7 +149,8 @@ public sealed class LogMove
     }
 
     /// <summary>
-    /// Makes nearly everything durable, before appends have to wait for the rest. False if the log grows faster than it can be copied.
+    /// Flushes the future log and catches up, to shorten the final step that blocks appends. Returns false if the log grows faster than it
+    /// can be copied.
     /// </summary>
     internal bool TryPrepare(long wallClockMs)
     {
@@ -161,7 +166,9 @@ public sealed class LogMove
         return false;
     }
 
-    /// <summary>Copies the rest and closes the copy, while nothing changes the log. False if too much is left.</summary>
+    /// <summary>
+    /// Copies the remaining records and closes the future log, while the log is locked. Returns false if too many remain.
+    /// </summary>
     internal bool TryComplete(long wallClockMs)
     {
         // The last step finds nothing to copy, but may have to delete what was deleted from the log.

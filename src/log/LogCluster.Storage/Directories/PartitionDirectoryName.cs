@@ -7,7 +7,7 @@ namespace LogCluster.Storage.Directories;
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct PartitionDirectoryName(TopicPartition Partition, PartitionDirectoryKind Kind)
 {
-    /// <summary>The limit of most file systems.</summary>
+    /// <summary>The maximum file name length on most file systems.</summary>
     private const int NameLengthMax = 255;
 
     private const int IdDigits = 32;
@@ -40,9 +40,7 @@ public readonly record struct PartitionDirectoryName(TopicPartition Partition, P
         return name[dash + 1] != '0' || dash + 2 == name.Length;
     }
 
-    /// <summary>
-    /// False if the name of the topic leaves no room for what is added to it while the log moves. Such a log cannot move.
-    /// </summary>
+    /// <summary>Returns whether the future log's directory name fits the length limit. If it does not, the log cannot move.</summary>
     public static bool FitsFutureName(TopicPartition partition) =>
         partition.ToString().Length
             + 1
@@ -50,7 +48,9 @@ public readonly record struct PartitionDirectoryName(TopicPartition Partition, P
             + Array.Find(Suffixes, entry => entry.Kind == PartitionDirectoryKind.Future).Suffix.Length
         <= NameLengthMax;
 
-    /// <summary>A unique name. A topic name that would make it too long is shortened.</summary>
+    /// <summary>
+    /// Creates a directory name of this kind. Names with a suffix get a random id, and their topic is shortened to fit the length limit.
+    /// </summary>
     public static string Make(TopicPartition partition, PartitionDirectoryKind kind, Random random)
     {
         if (kind == PartitionDirectoryKind.Log)
@@ -63,10 +63,10 @@ public readonly record struct PartitionDirectoryName(TopicPartition Partition, P
     }
 }
 
-/// <summary>The state of a partition's directory, as its name tells it.</summary>
+/// <summary>The state of a partition directory, as encoded in its name.</summary>
 public enum PartitionDirectoryKind
 {
-    /// <summary><c>topic-partition</c></summary>
+    /// <summary><c>topic-partition</c>: the partition's current log.</summary>
     Log,
 
     /// <summary><c>topic-partition.id-delete</c>: removed, its files are deleted later.</summary>

@@ -33,7 +33,7 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
             _deleting.Add((name, new(delayMs)));
     }
 
-    /// <summary>Leaves the strays that the partition has now to the operator.</summary>
+    /// <summary>Excludes the partition's existing stray directories from automatic deletion.</summary>
     public void KeepStrays(TopicPartition partition)
     {
         lock (_sync)
@@ -67,7 +67,7 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
             }
             catch (IOException e)
             {
-                // The next start retries it; the other directories are deleted now.
+                // The next startup retries it; the other directories are deleted now.
                 fault ??= e;
             }
         }

@@ -1,8 +1,8 @@
 namespace LogCluster.Storage.Directories;
 
 /// <summary>
-/// Names the files in a log directory that take what does not fit into memory. They end with their process, so a start deletes them. They
-/// are files and no directories, because Kafka refuses a log directory that has an unknown one.
+/// Names the temporary files in a log directory for data that does not fit into memory. Startup deletes those of earlier processes. They
+/// use no subdirectory, because Kafka rejects a log directory with unknown subdirectories.
 /// </summary>
 public static class SpillFiles
 {

@@ -13,15 +13,15 @@ namespace LogCluster.Storage.Disk;
 public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(disk)
 {
     /// <summary>
-    /// How often a call waits for a descriptor, which takes about a minute. After that, calls fail at once until one succeeds: the caller
-    /// itself may hold the descriptors.
+    /// The maximum number of attempts to get a file descriptor, about one minute in total. After that, calls fail immediately until one
+    /// succeeds, because the caller itself may hold the descriptors.
     /// </summary>
     private const int AttemptsMax = 70;
 
     private const int PauseMsMax = 1_000;
 
     /// <summary>
-    /// The idle files that each attempt closes. It is more than one, because a new connection may take a descriptor first.
+    /// The number of idle files to close per attempt. One is not enough, because a new connection may take the descriptor first.
     /// </summary>
     private const int ClosedPerAttempt = 4;
 
@@ -60,7 +60,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(d
         }
     }
 
-    /// <summary>Second chance: a file that was used since the last look stays open for one more round.</summary>
+    /// <summary>Closes idle files with the second-chance algorithm: a file used since the last pass stays open for one more pass.</summary>
     private void CloseIdleDownTo(int openCount)
     {
         for (var looks = _open.Count * 2; _openCount > openCount && looks > 0 && _open.Count > 0; looks--)
@@ -106,7 +106,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(d
             return 0;
         });
 
-    /// <summary>Disposed files stay in the queue until it is cleaned up here.</summary>
+    /// <summary>Removes disposed and other unevictable files from the eviction queue.</summary>
     private void DropClosed()
     {
         for (var looks = _open.Count; looks > 0; looks--)
@@ -134,7 +134,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(d
         }
     }
 
-    /// <summary>Called before a name is removed: its open files keep their handles.</summary>
+    /// <summary>Pins the handles of a file, or of a directory's files, before the path is renamed or deleted.</summary>
     private void Pin(string path)
     {
         BoundedFile[] affected;

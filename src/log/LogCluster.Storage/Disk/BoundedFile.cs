@@ -84,7 +84,7 @@ internal sealed class BoundedFile : IDiskFile
         lease.File.Flush();
     }
 
-    /// <summary>The handle counts as in use, and so stays open, until it is returned.</summary>
+    /// <summary>Lends the operating system's handle, and keeps it open until it is returned.</summary>
     public SafeFileHandle? LendHandle()
     {
         var handle = Acquire().LendHandle();

@@ -1,8 +1,8 @@
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// Counts the calls of one kind to a disk, to notice that they no longer return. Any thread may count; one watcher calls
-/// <see cref="IsStalled"/> at intervals. The calls read no clock.
+/// Detects a stalled disk by counting started and completed I/O calls, without reading a clock. Any thread may count; one watcher calls
+/// <see cref="IsStalled"/> periodically.
 /// </summary>
 internal sealed class DiskCalls
 {
@@ -20,10 +20,10 @@ internal sealed class DiskCalls
     public void End() => Interlocked.Increment(ref _ended);
 
     /// <summary>
-    /// A stall begins when calls have been running for <paramref name="limit"/> without any returning, so a disk that is only slow has
-    /// none. It ends when one of those calls returns: others may get through to the page cache meanwhile.
+    /// Returns whether the disk is stalled. A stall begins when calls are running but none completes for <paramref name="limit"/>, which
+    /// excludes a merely slow disk. It ends only when a stuck call completes, because newer calls may still succeed in the page cache.
     /// </summary>
-    /// <param name="interval">The time since the last look.</param>
+    /// <param name="interval">The time since the previous check.</param>
     public bool IsStalled(TimeSpan interval, TimeSpan limit)
     {
         var ended = Volatile.Read(ref _ended);

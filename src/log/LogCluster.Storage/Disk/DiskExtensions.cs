@@ -6,7 +6,9 @@ namespace LogCluster.Storage.Disk;
 /// <summary>Reads and replaces small files as a whole, and copies large ones.</summary>
 public static class DiskExtensions
 {
-    /// <summary>Far above any valid file: a checkpoint of 100,000 partitions has some 5 MB.</summary>
+    /// <summary>
+    /// The size limit for reading a whole file. It is far above any valid file: a checkpoint of 100,000 partitions is about 5 MB.
+    /// </summary>
     public const int WholeFileBytesMax = 256 << 20;
 
     private static int CopyBytes => Knob.Of(1 << 20);
@@ -27,8 +29,7 @@ public static class DiskExtensions
         disk.FileExists(path) ? Encoding.UTF8.GetString(disk.ReadAllBytes(path)) : null;
 
     /// <summary>
-    /// Reads a file whose loss costs time but no data. If the system refuses to open it, it counts as missing; only a fault of the device
-    /// throws.
+    /// Reads a text file whose loss causes no data loss. Returns null if it is missing or unreadable; only a device error throws.
     /// </summary>
     public static string? TryReadHint(this IDisk disk, string path)
     {
@@ -65,8 +66,8 @@ public static class DiskExtensions
         disk.ReplaceFile(path, Encoding.UTF8.GetBytes(content), durable);
 
     /// <summary>
-    /// Creates a temporary file, or one that is derived from a log, in place of any older one. Truncating that one instead would also
-    /// destroy the file behind a symbolic or hard link.
+    /// Creates a temporary or derived file, after deleting any existing file. Truncating instead would also destroy the target of a
+    /// symbolic or hard link.
     /// </summary>
     public static IDiskFile Recreate(this IDisk disk, string path)
     {
@@ -75,7 +76,7 @@ public static class DiskExtensions
         return disk.Open(path, DiskOpen.CreateNew);
     }
 
-    /// <summary>Returns a name for a file that is set aside: the path, or <c>path.2</c> and so on if that is taken.</summary>
+    /// <summary>Returns the path if no such file exists, or else the first unused name of <c>path.2</c>, <c>path.3</c> and so on.</summary>
     public static string UnusedPath(this IDisk disk, string path)
     {
         var unused = path;
@@ -85,8 +86,8 @@ public static class DiskExtensions
     }
 
     /// <summary>
-    /// Copies the bytes between two positions to a new file at the <see cref="UnusedPath"/>, and returns that. A failure leaves no file.
-    /// The caller flushes the directory.
+    /// Copies a byte range to a new file at an <see cref="UnusedPath"/>, and returns its path. A partial copy is deleted, except after a
+    /// device error. The caller flushes the directory.
     /// </summary>
     public static string CopyAside(this IDisk disk, IDiskFile file, long from, long to, string path)
     {
@@ -118,7 +119,7 @@ public static class DiskExtensions
     }
 
     /// <summary>Copies the bytes between two positions of a file to another one.</summary>
-    /// <param name="at">Where they begin there.</param>
+    /// <param name="at">The start position in the target file.</param>
     public static void CopyTo(this IDiskFile file, long from, long to, IDiskFile target, long at = 0) =>
         ReadPieces(file, from, to, (position, piece) => target.Write(at + position - from, piece));
 

@@ -17,32 +17,31 @@ public interface IDisk
     void CreateDirectory(string path);
 
     /// <summary>
-    /// Leaves a file or directory to its owner and its group. Does nothing if it is missing, or where permissions cannot be changed.
+    /// Removes all permissions for users other than the owner and group. Does nothing if the path is missing or its permissions cannot be
+    /// changed.
     /// </summary>
     void HideFromOthers(string path) { }
 
-    /// <summary>Names, not paths, in ordinal order.</summary>
+    /// <summary>Returns the names of the files in a directory, without paths, in ordinal order.</summary>
     IReadOnlyList<string> ListFiles(string directory);
 
-    /// <summary>Names, not paths, in ordinal order.</summary>
+    /// <summary>Returns the names of a directory's subdirectories, without paths, in ordinal order.</summary>
     IReadOnlyList<string> ListDirectories(string directory);
 
     bool FileExists(string path);
 
-    /// <summary>
-    /// Returns what the file system knows about a file. Throws <see cref="FileNotFoundException"/> when there is no such file.
-    /// </summary>
+    /// <summary>Returns a file's length and modification time. Throws <see cref="FileNotFoundException"/> if it does not exist.</summary>
     DiskFileInfo Stat(string path);
 
     IDiskFile Open(string path, DiskOpen mode);
 
-    /// <summary>Renames a file or a directory within its parent, atomically, over a file of the new name.</summary>
+    /// <summary>Atomically renames a file or directory within its parent, and replaces any file with the new name.</summary>
     void Rename(string from, string to);
 
     /// <summary>Deletes a file, if it exists. Open handles remain readable.</summary>
     void DeleteFile(string path);
 
-    /// <summary>Deletes the directory and all in it; no error when there is none.</summary>
+    /// <summary>Deletes a directory recursively, if it exists.</summary>
     void DeleteDirectory(string path);
 
     void FlushDirectory(string path);
@@ -98,7 +97,7 @@ public interface IDiskFile : IDisposable
     /// </summary>
     void Advise(DiskAdvice advice, long offset, int lengthBytes);
 
-    /// <summary>Writes all bytes, or throws having written any part of them.</summary>
+    /// <summary>Writes all bytes at an offset. After an exception, any part of them may have been written.</summary>
     void Write(long offset, ReadOnlySpan<byte> source);
 
     /// <summary>Writes consecutive parts as one write (pwritev). A file without vectored I/O joins them first.</summary>
@@ -126,7 +125,7 @@ public interface IDiskFile : IDisposable
     void ReturnHandle();
 }
 
-/// <summary>See <see cref="IDiskFile.Advise"/>.</summary>
+/// <summary>An I/O hint for <see cref="IDiskFile.Advise"/>.</summary>
 public enum DiskAdvice
 {
     /// <summary>Begins to read from the disk into the page cache.</summary>
@@ -136,7 +135,7 @@ public enum DiskAdvice
     WriteBack,
 }
 
-/// <summary>What <see cref="IDisk.Open"/> expects of the file.</summary>
+/// <summary>The mode in which <see cref="IDisk.Open"/> opens a file.</summary>
 public enum DiskOpen
 {
     /// <summary>Opens a file that must exist, to read and write.</summary>

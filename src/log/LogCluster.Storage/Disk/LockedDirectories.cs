@@ -3,8 +3,8 @@ using System.Collections.Immutable;
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// Notices that a path no longer leads to the directory that was locked: somebody has mounted a volume over it, or has unmounted, moved or
-/// deleted it. The files under that path are then not ours, although their names may be. Thread-safe.
+/// Detects that a path no longer refers to the directory that was locked, after a mount, unmount, move or deletion. Files under that path
+/// then do not belong to this process, even if their names match. Thread-safe.
 /// </summary>
 internal sealed class LockedDirectories
 {
@@ -21,7 +21,9 @@ internal sealed class LockedDirectories
         return held;
     }
 
-    /// <summary>Throws a <see cref="DeviceFault"/> for a path in a directory that was swapped. Costs one stat(2).</summary>
+    /// <summary>
+    /// Throws a <see cref="DeviceFault"/> if the path is in a locked directory that has been replaced. Costs one stat(2) call.
+    /// </summary>
     public void Check(string path)
     {
         foreach (var held in _held)

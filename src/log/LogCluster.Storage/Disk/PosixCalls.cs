@@ -1,4 +1,4 @@
-// This is the edge: the one place that may touch the operating system's files.
+// This is the I/O boundary: the only code that may access the real file system.
 #pragma warning disable RS0030
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
@@ -12,30 +12,32 @@ internal static partial class PosixCalls
     private const int CloseOnExec = 0x80000;
     private const int WillNeed = 3;
 
-    /// <summary>SYNC_FILE_RANGE_WRITE. The flags that wait would also take write errors away from the next flush.</summary>
+    /// <summary>
+    /// SYNC_FILE_RANGE_WRITE. The waiting flags are omitted, because they would consume write errors that the next flush must report.
+    /// </summary>
     private const int StartWriting = 2;
 
-    /// <summary>
-    /// The most bytes in one call of advice. For one call Linux reads no more than the device takes in one request, and drops the rest.
-    /// </summary>
+    /// <summary>The maximum range per posix_fadvise call. Linux reads at most one device request per call, and ignores the rest.</summary>
     private const int AdviceBytesMax = 256 << 10;
 
     /// <summary>struct stat has at most 144 bytes on 64-bit Linux, and begins with the device and the inode.</summary>
     private const int StatWords = 18;
 
-    /// <summary>glibc has had this symbol since 2.33.</summary>
+    /// <summary>Whether libc exports <c>stat</c>, as glibc does since 2.33.</summary>
     private static readonly bool HasStat =
         OperatingSystem.IsLinux()
         && Environment.Is64BitProcess
         && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "stat", out _);
 
     /// <summary>
-    /// Whether a sandbox or the file system has refused the last call as such: EPERM, EACCES, EINVAL, ENOSYS or EOPNOTSUPP. It has then not
-    /// reached the disk, so another call may take its place.
+    /// True if a sandbox or the file system does not support the last system call: EPERM, EACCES, EINVAL, ENOSYS or EOPNOTSUPP. The call
+    /// did not reach the disk, so a fallback is safe.
     /// </summary>
     private static bool WasUnsupported => Marshal.GetLastPInvokeError() is 1 or 13 or 22 or 38 or 95;
 
-    /// <summary>stat(2), which follows links. Null if the path leads nowhere, and on other systems than Linux.</summary>
+    /// <summary>
+    /// Returns a path's device and inode with stat(2), following links. Null if the path does not exist, or the system is not Linux.
+    /// </summary>
     public static FileIdentity? IdentityOf(string path)
     {
         const int NoEntry = 2;
@@ -47,7 +49,10 @@ internal static partial class PosixCalls
         return Marshal.GetLastPInvokeError() == NoEntry ? null : throw Fault($"stat of {path}");
     }
 
-    /// <summary>sync_file_range(2) and posix_fadvise(2). A refused hint costs only time. Other systems than Linux get no hints.</summary>
+    /// <summary>
+    /// Passes an I/O hint to Linux with sync_file_range(2) or posix_fadvise(2). Ignores errors, which affect only performance. Does nothing
+    /// on other systems.
+    /// </summary>
     public static void Advise(SafeFileHandle handle, DiskAdvice advice, long offset, int lengthBytes)
     {
         if (!OperatingSystem.IsLinux())
@@ -156,18 +161,19 @@ internal static partial class PosixCalls
     private static partial int Close(int descriptor);
 }
 
-/// <summary>Tells a file or a directory from all others on this machine, whatever its name is.</summary>
+/// <summary>The device and inode that uniquely identify a file or directory on this machine, regardless of its name.</summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct FileIdentity(ulong Device, ulong Inode);
 
 /// <summary>
-/// A file lock by two calls that ignore each other on Linux: flock(2) excludes other callers in this process too, and fcntl(2) excludes
-/// Kafka, which uses it for <c>.lock</c>. Both end with the process.
+/// Locks a file with both flock(2) and fcntl(2), which are independent on Linux. flock also excludes other callers in this process. fcntl
+/// excludes Kafka, which uses it for <c>.lock</c>. Both locks are released when the process exits.
 /// </summary>
 internal static class PosixLock
 {
     /// <summary>
-    /// EAGAIN on Linux and on macOS; ERROR_SHARING_VIOLATION and ERROR_LOCK_VIOLATION on Windows. Any other code is a fault of the disk.
+    /// The error codes of a lock conflict: EAGAIN on Linux and macOS; ERROR_SHARING_VIOLATION and ERROR_LOCK_VIOLATION on Windows. Any
+    /// other code is a disk error.
     /// </summary>
     private static readonly int[] HeldElsewhere = [11, 35, unchecked((int)0x80070020), unchecked((int)0x80070021)];
 

@@ -4,22 +4,20 @@ using System.Security;
 using LogCluster.Core.Waiting;
 using Microsoft.Win32.SafeHandles;
 
-// This is the edge: the one place that may touch the operating system's files.
+// This is the I/O boundary: the only code that may access the real file system.
 #pragma warning disable RS0030
 
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// The machine's file system. It follows symbolic links, but renames and deletes the link, never its target. In a directory that it has
-/// locked, it refuses each name as soon as the path leads elsewhere (<see cref="LockedDirectories"/>). Thread-safe.
+/// Implements <c>IDisk</c> on the real file system. It follows symbolic links, but renames and deletes only the link itself. It rejects
+/// paths in a locked directory that has since been replaced (<see cref="LockedDirectories"/>). Thread-safe.
 /// </summary>
 public sealed class PosixDisk : IDisk
 {
     private readonly LockedDirectories _locked = new();
 
-    /// <summary>
-    /// The directories in which <see cref="Stat"/> has met a linked file. Each segment is looked up when its log is opened.
-    /// </summary>
+    /// <summary>The directories in which <see cref="Stat"/> has found a symbolic link. Opening a log calls it for every segment.</summary>
     private readonly ConcurrentDictionary<string, bool> _withLinks = new(StringComparer.Ordinal);
 
     public static PosixDisk Instance { get; } = new();
@@ -55,7 +53,7 @@ public sealed class PosixDisk : IDisk
         return paths;
     }
 
-    /// <summary>Turns every fault of the system into an <see cref="IOException"/> that names the file.</summary>
+    /// <summary>Runs a file system call, and translates its errors into an <see cref="IOException"/> that names the file.</summary>
     private TResult Do<TResult>(string action, string path, Func<TResult> call)
     {
         _locked.Check(path);
@@ -93,7 +91,9 @@ public sealed class PosixDisk : IDisk
     private static DiskFileInfo InfoOf(long lengthBytes, DateTime modified) =>
         new(lengthBytes, new DateTimeOffset(modified).ToUnixTimeMilliseconds());
 
-    /// <summary>Asynchronous, because sockets only send such files; the operating system sees no difference.</summary>
+    /// <summary>
+    /// Opens a file in asynchronous mode, which .NET sockets require for sending files. The operating system sees no difference.
+    /// </summary>
     public IDiskFile Open(string path, DiskOpen mode) => new PosixFile(path, Do("open", path, () => File.OpenHandle(
                     path,
                     mode switch
@@ -228,8 +228,8 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
     {
         try
         {
-            // ext4 writes a file when it is closed after a truncation to 0, even a new one. Thousands of single writes made a clean stop
-            // slow.
+            // ext4 writes a file when it is closed after a truncation to 0, even a new one. Thousands of single writes made a clean
+            // shutdown slow.
             if (Length != length)
                 RandomAccess.SetLength(handle, length);
         }
@@ -241,7 +241,7 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
 
     public void Flush() => PosixCalls.FlushData(handle, path);
 
-    /// <summary>The owner disposes the file only after the last read, so handles need no counting.</summary>
+    /// <summary>Returns the handle without reference counting, because the owner disposes the file only after the last read.</summary>
     public SafeFileHandle? LendHandle() => handle;
 
     public void ReturnHandle() { }
@@ -255,12 +255,12 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IDiskFile
 /// </summary>
 internal static class DiskFaults
 {
-    /// <summary>EACCES, as all systems number it.</summary>
+    /// <summary>EACCES, which has the same value on all systems.</summary>
     private const int AccessDenied = 13;
 
     /// <summary>
-    /// Says in an exception filter whether a fault of a file must become an <see cref="IOException"/>. False for one that is that already,
-    /// and for exceptions that show a defect of this binary.
+    /// An exception filter that selects file errors to translate into an <see cref="IOException"/>. False for exceptions of that type, and
+    /// for those that indicate a bug.
     /// </summary>
     public static bool IsFileFault(Exception fault) =>
         fault

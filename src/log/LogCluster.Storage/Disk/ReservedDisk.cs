@@ -1,12 +1,12 @@
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// A disk whose last bytes are not for records of clients (<c>logcluster.disk.reserved.bytes</c>), so that the node continues and can make
-/// room. A write that would take them fails with ENOSPC before it writes anything. Control batches may use half of the reserve,
-/// because an exchange has to move its pending messages before retention can delete the others. Internal topics, journals and compaction
-/// may use three quarters. The rest is for the metadata log, indexes and checkpoints. Thread-safe.
+/// Reserves disk space (<c>logcluster.disk.reserved.bytes</c>), so that a node with a full disk keeps running and can free space. A client
+/// write that would use the reserve fails with ENOSPC and writes nothing. Control batches may use half of the reserve, because an exchange
+/// must move its pending messages before retention can delete the others. Internal topics, journals and compaction may use three quarters.
+/// The rest is for the metadata log, indexes and checkpoints. Thread-safe.
 /// </summary>
-/// <param name="reservedBytes">Of each log directory. A negative number means 5 % of its disk, but at most 512 MiB.</param>
+/// <param name="reservedBytes">The reserve per log directory. A negative value means 5% of its disk, up to 512 MiB.</param>
 public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider time) : ForwardingDisk(disk)
 {
     private const long DefaultBytesMax = 512L << 20;
@@ -14,7 +14,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     private readonly Dictionary<string, FreeSpace> _byLogDirectory = new(StringComparer.Ordinal);
     private volatile bool _isKept;
 
-    /// <summary>Begins to refuse writes. Until then recovery may use the reserve, because its records are acknowledged already.</summary>
+    /// <summary>Starts enforcing the reserve. Until then recovery may use it, because its records are already acknowledged.</summary>
     public void KeepReserve() => _isKept = reservedBytes != 0;
 
     public override IDiskFile Open(string path, DiskOpen mode)
@@ -41,7 +41,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     private long ReserveOf(string directory) =>
         reservedBytes >= 0 ? reservedBytes : ReserveOf(reservedBytes, Inner.GetTotalBytes(directory));
 
-    /// <summary>Null for a file that may use the whole reserve.</summary>
+    /// <summary>Returns a file's log directory, and whether the file stores client records. Null if it may use the whole reserve.</summary>
     private static (string Root, bool IsOfClients)? UseOf(string path)
     {
         var directory = Path.GetDirectoryName(path)!;
@@ -56,14 +56,14 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     }
 
     /// <summary>
-    /// The free space of one log directory. To ask the system costs more than a small write. So each response gives a credit, which later
-    /// writes use up. It is small and expires soon, because others write to the same disk.
+    /// Tracks a log directory's free space. Querying the operating system costs more than a small write, so each query grants a byte credit
+    /// for later writes. The credit is small and short-lived, because other writers share the disk.
     /// </summary>
     private sealed class FreeSpace(ReservedDisk owner, string directory, TimeProvider time)
     {
         private const int CreditMs = 1_000;
 
-        /// <summary>Even a write of one byte may take a new block.</summary>
+        /// <summary>The overhead charged per write, because even one byte may allocate a new block.</summary>
         private const int BlockBytes = 4_096;
 
         private long _creditBytes;

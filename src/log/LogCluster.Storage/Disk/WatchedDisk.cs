@@ -1,10 +1,10 @@
 namespace LogCluster.Storage.Disk;
 
 /// <summary>
-/// The disk of one log directory. After the first fault of the device (<see cref="DeviceFault"/>) in a write or a flush, it reports the
-/// fault once and refuses all changes: a retried flush might succeed although data is lost. Reads continue. Thread-safe.
+/// Monitors one log directory's disk for failures. After the first device error (<see cref="DeviceFault"/>) in a write or flush, it reports
+/// the error once and rejects all changes. A retried flush might otherwise succeed although data is lost. Reads continue. Thread-safe.
 /// </summary>
-/// <param name="onFault">Called on the thread that met the fault, within its locks: it may only take a note.</param>
+/// <param name="onFault">Called on the failing thread and under its locks, so it must only record the error.</param>
 /// <param name="onFull">Called in the same way for each change that fails because the disk is full.</param>
 /// <param name="beforeChange">Called with the path before each change. The change fails if this throws.</param>
 public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action? onFull = null, Action<string>? beforeChange = null)
@@ -12,21 +12,21 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 {
     private const string ProbeFile = ".probe";
 
-    /// <summary>A flush of a whole file system may have gigabytes to write, so it gets this many times the time of other calls.</summary>
+    /// <summary>The stall timeout multiplier for flushing a whole file system, which may have gigabytes to write.</summary>
     private const int WholeFlushFactor = 4;
 
-    // Apart, because writes to the page cache continue while flushes hang.
+    // Separate counters, because writes to the page cache continue while flushes hang.
     private readonly DiskCalls _changes = new();
     private readonly DiskCalls _flushes = new();
     private readonly DiskCalls _wholeFlushes = new();
 
-    /// <summary>Two probes at once would find each other's file, and fail a sound directory.</summary>
+    /// <summary>Serializes probes, which would otherwise collide on the probe file and fail a healthy directory.</summary>
     private readonly Lock _probing = new();
     private IOException? _fault;
 
     /// <summary>
-    /// If set, a change that the system refuses leads to a test of this directory. If that takes no new file either, it fails as a
-    /// device does: somebody has removed it, or has taken the permissions away.
+    /// The directory in which to create a probe file after a failed change; null disables probing. A failed probe counts as a device error,
+    /// because the directory was deleted or its permissions were revoked.
     /// </summary>
     public string? ProbedDirectory { get; set; }
 
@@ -36,7 +36,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         | _flushes.IsStalled(interval, limit)
         | _wholeFlushes.IsStalled(interval / WholeFlushFactor, limit);
 
-    /// <summary>The first fault of the device; null if there was none.</summary>
+    /// <summary>The first device error; null if there was none.</summary>
     public IOException? Fault => Volatile.Read(ref _fault);
 
     public override void CreateDirectory(string path) => Change(path, () => Inner.CreateDirectory(path));
@@ -67,7 +67,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 
     private void BeforeChange(string path) => beforeChange?.Invoke(path);
 
-    /// <param name="keepsContent">A flush, or opening a file: nothing that can be read changes.</param>
+    /// <param name="keepsContent">True if the operation modifies no data, such as a flush or opening an existing file.</param>
     private void Change(string path, Action change, bool keepsContent = false, DiskCalls? calls = null)
     {
         CheckOnline(path);
@@ -125,7 +125,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
         }
     }
 
-    /// <summary>Refuses all changes from now on, as after a fault of the device.</summary>
+    /// <summary>Marks the disk as failed, as after a device error, so that it rejects all further changes.</summary>
     public void Fail(IOException fault)
     {
         if (Interlocked.CompareExchange(ref _fault, fault, null) is null)
@@ -163,7 +163,7 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
     }
 }
 
-/// <summary>Tells faults of the device from other I/O errors, such as a full disk, a missing file or too many open handles.</summary>
+/// <summary>Distinguishes device errors from other I/O errors, such as a full disk, a missing file or too many open files.</summary>
 public static class DeviceFault
 {
     /// <summary>ESTALE on Linux.</summary>
@@ -177,22 +177,20 @@ public static class DeviceFault
     public static bool Is(IOException fault) => Codes.Contains(fault.HResult);
 }
 
-/// <summary>
-/// Tells a file that lost its content from other I/O errors: it is shorter than it was, it is gone, or the disk cannot read it.
-/// </summary>
+/// <summary>Identifies I/O errors that indicate data loss: a file is too short, missing, or unreadable because of a device error.</summary>
 public static class LostContent
 {
     public static bool Is(IOException fault) => fault is EndOfStreamException or FileNotFoundException || DeviceFault.Is(fault);
 }
 
-/// <summary>Tells a lack of file descriptors from other I/O errors. The call has not reached the disk, so it is safe to retry.</summary>
+/// <summary>Identifies file descriptor exhaustion. The failed call did not reach the disk, so it is safe to retry.</summary>
 public static class OutOfHandles
 {
-    /// <summary>ENFILE and EMFILE, with their numbers on Linux.</summary>
+    /// <summary>Returns whether the error is ENFILE or EMFILE, by their Linux numbers.</summary>
     public static bool Is(IOException fault) => fault.HResult is 23 or 24;
 }
 
-/// <summary>Tells a full disk, or an exhausted quota, from other I/O errors.</summary>
+/// <summary>Identifies I/O errors caused by a full disk or an exceeded disk quota.</summary>
 public static class DiskFull
 {
     /// <summary>ENOSPC on Linux.</summary>

@@ -1,6 +1,6 @@
 namespace LogCluster.Storage.Journals;
 
-/// <summary>A log as the journal sees it.</summary>
+/// <summary>The log state and operations that the journal needs.</summary>
 internal interface IJournaledLog
 {
     TopicPartition Partition { get; }
@@ -9,13 +9,13 @@ internal interface IJournaledLog
 
     long LogEndOffset { get; }
 
-    /// <summary>Everything below is durable in the segments.</summary>
+    /// <summary>The offset below which all records are durable in the segment files.</summary>
     long RecoveryPoint { get; }
 
-    /// <summary>A closed log was flushed or deleted.</summary>
+    /// <summary>True if the log is closed, which means that it was flushed or deleted.</summary>
     bool IsClosed { get; }
 
-    /// <summary>Called, without any lock, when more of the log may be acknowledged than before.</summary>
+    /// <summary>Called without any lock when the log's acknowledgeable offset has advanced.</summary>
     void OnSynced();
 
     /// <summary>Starts writing new batches of the active segment to the disk. Called without any lock.</summary>

@@ -1,13 +1,13 @@
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// Flushes the logs whose newest batches are too large for the journal, so that those reach the disk only once. It runs beside the
-/// journal's own flushes, and small batches of other logs do not wait for it. It also serves logs that flush only selected batches.
-/// Thread-safe.
+/// Flushes logs directly when their new batches are too large for the journal, so that those bytes are written only once. It runs
+/// concurrently with journal flushes, and so does not delay other logs' small batches. It also serves logs that flush only selected
+/// batches. Thread-safe.
 /// </summary>
 public sealed class JournalBypass
 {
-    /// <summary>Each log waits for the flushes of all before it. When those would take longer than this, the journal is faster.</summary>
+    /// <summary>The time budget for flushing all waiting logs one after another. Beyond it, the journal is faster.</summary>
     private const double RoundMsMax = 15;
     private const double FlushMsMin = 0.2;
 
@@ -18,18 +18,24 @@ public sealed class JournalBypass
     private HashSet<IJournaledLog> _waiting = [];
     private int _flushingCount;
 
-    /// <summary>What a flush costs apart from its bytes. So it follows short flushes quickly, and long ones slowly.</summary>
+    /// <summary>
+    /// The estimated fixed cost of a flush, excluding data transfer. It falls quickly after fast flushes, and rises slowly after slow ones.
+    /// </summary>
     private double _flushMs = 2;
 
-    /// <summary>To write so many bytes per second time costs about as much as one more flush.</summary>
+    /// <summary>
+    /// The size at which appends may bypass the journal. Writing this many bytes twice costs about as much as one extra flush.
+    /// </summary>
     internal static int BytesMin => Knob.Of(64 << 10, name: "BypassBytesMin");
 
     private static int BypassingLogsMax => Knob.Of(32);
 
-    /// <summary>Called when <see cref="TryFlush"/> is due. Runs within locks, so it may only take a note.</summary>
+    /// <summary>Called when <see cref="TryFlush"/> is due. Runs under locks, so it must only schedule the work.</summary>
     public Action? FlushDue { get; set; }
 
-    /// <summary>Always true for the first log, so a disk that has been slow is measured again.</summary>
+    /// <summary>
+    /// Whether another log may bypass the journal. Always true for the first log, so that a previously slow disk is measured again.
+    /// </summary>
     internal bool HasRoom
     {
         get
@@ -39,7 +45,7 @@ public sealed class JournalBypass
         }
     }
 
-    /// <summary>Has a log flushed, with all that it has now.</summary>
+    /// <summary>Schedules a flush of all of a log's current records.</summary>
     internal void Add(IJournaledLog log)
     {
         lock (_lock)
@@ -47,7 +53,7 @@ public sealed class JournalBypass
         FlushDue?.Invoke();
     }
 
-    /// <summary>Flushes and notifies the logs that wait. False if a later call must try some of them again.</summary>
+    /// <summary>Flushes and notifies the queued logs. Returns false if a later call must retry some of them.</summary>
     public bool TryFlush(TimeProvider time)
     {
         HashSet<IJournaledLog> logs;

@@ -3,8 +3,8 @@ using System.Globalization;
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// A file of the journal, and how far each log must be flushed before it can be deleted. Kafka ignores such files. Under the lock of the
-/// journal's list of files.
+/// One journal file, with the offset up to which each log must be flushed before the file can be deleted. Kafka ignores journal files.
+/// Requires the lock on the journal's file list.
 /// </summary>
 internal sealed class JournalFile(string path)
 {
@@ -18,21 +18,21 @@ internal sealed class JournalFile(string path)
 
     public string Path => path;
 
-    /// <summary>True if the file is from before the last start.</summary>
+    /// <summary>True if the file already existed at startup.</summary>
     public bool IsOld { get; init; }
 
-    /// <summary>True if the file has entries of a log that could not be opened, so the next start needs it.</summary>
+    /// <summary>True if the file has entries of a log that could not be opened, so the next startup needs it.</summary>
     public bool IsKept { get; set; }
 
     /// <summary>
-    /// True if the file has entries that no log could take because others are lost. It gets another name instead of being deleted.
+    /// True if some entries could not be replayed because earlier entries are lost. The file is then renamed instead of deleted.
     /// </summary>
     public bool HasUnusedEntries { get; set; }
 
-    /// <summary>Entries in older files may be void because of one in this file.</summary>
+    /// <summary>True if the file contains a truncation entry, which may invalidate entries in older files.</summary>
     public bool HasTruncations { get; private set; }
 
-    /// <summary>The logs that need this file. Their ends may be lower now than when the file was written.</summary>
+    /// <summary>The logs that still depend on this file for durability. They may have been truncated since it was written.</summary>
     public IEnumerable<IJournaledLog> Unflushed =>
         _ends.Where(end => !end.Key.IsClosed && end.Key.RecoveryPoint < Math.Min(end.Value, end.Key.LogEndOffset)).Select(end => end.Key);
 
@@ -51,7 +51,7 @@ internal sealed class JournalFile(string path)
     public static string PathOf(string directory, long firstFrame, int syncMarker) =>
         System.IO.Path.Combine(directory, $"{Prefix}{firstFrame:D20}-{syncMarker}");
 
-    /// <summary>All files in a log directory, oldest first.</summary>
+    /// <summary>Lists the journal files in a log directory, oldest first.</summary>
     public static List<(string Path, long FirstFrame, int SyncMarker)> FindAll(IDisk disk, string directory)
     {
         var found = new List<(string, long, int)>();

@@ -4,13 +4,13 @@ using LogCluster.Core.Wire;
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// The entries that one flush of the journal makes durable, as they are in its file. A header has sync marker, number, length and a CRC-32C
-/// of everything else. An entry says where a log ended, and has the batches that were appended there; without batches it is a truncation.
-/// Under the journal's locks.
+/// The on-disk unit of the journal: the entries that one flush makes durable. The header contains a sync marker, the frame number, the
+/// length and a CRC-32C of the rest. Each entry contains a log's previous end offset and the batches appended there; an entry without
+/// batches is a truncation. Requires the journal's locks.
 /// </summary>
 /// <param name="syncMarker">
-/// The first bytes of each frame in a file. It is random, because a start searches for it behind damage: with a fixed one, a client could
-/// hide a frame in a record.
+/// The first bytes of each frame, which recovery searches for after corrupt data. It is random, so that a client cannot forge a frame
+/// inside a record.
 /// </param>
 internal sealed class JournalFrame(int syncMarker, long number, int capacityBytes = 512) : IDisposable
 {
@@ -29,10 +29,10 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
 
     public int SizeBytes => _bytes?.Position ?? 0;
 
-    /// <summary>The logs that have entries here, with their ends after the last one.</summary>
+    /// <summary>The logs with entries in this frame, each with its end offset after its last entry.</summary>
     public IReadOnlyDictionary<IJournaledLog, JournaledEnd> Ends => _ends;
 
-    /// <param name="batches">Empty for a truncation.</param>
+    /// <param name="batches">The appended batches; empty for a truncation.</param>
     public void Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
     {
         Invariant.Check(batches.IsEmpty ? from == end : from < end);
@@ -53,7 +53,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
         _ends[log] = new JournaledEnd(end, batches.IsEmpty || (_ends.TryGetValue(log, out var known) && known.IsTruncated));
     }
 
-    /// <summary>The whole frame, ready to be written.</summary>
+    /// <summary>Fills in the length and checksum, and returns the frame's bytes.</summary>
     public ReadOnlySpan<byte> Seal()
     {
         Invariant.Check(_bytes is not null);
@@ -74,7 +74,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
 
     public static bool IsSound(ReadOnlySpan<byte> frame) => BinaryPrimitives.ReadUInt32BigEndian(frame[CrcAt..]) == Checksum(frame);
 
-    /// <param name="position">Of the frame in its file.</param>
+    /// <param name="position">The byte position of the frame in its file.</param>
     public static List<JournalEntry> ReadEntries(ReadOnlyMemory<byte> frame, long position)
     {
         var entries = new List<JournalEntry>();
@@ -94,10 +94,12 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
     public void Dispose() => _bytes?.Dispose();
 }
 
-/// <summary>Where a log ended after its last entry, and whether it was truncated before.</summary>
+/// <summary>A log's end offset after its last entry in a frame, and whether the frame contains a truncation of that log.</summary>
 internal readonly record struct JournaledEnd(long Offset, bool IsTruncated);
 
-/// <summary>An entry of the journal: the log ended at <paramref name="From"/>, and then at <paramref name="End"/>.</summary>
-/// <param name="Position">Where its batches are in the file.</param>
-/// <param name="LengthBytes">Of the batches; 0 for a truncation.</param>
+/// <summary>
+/// A journal entry: an append that advanced a log's end offset from <paramref name="From"/> to <paramref name="End"/>, or a truncation.
+/// </summary>
+/// <param name="Position">The byte position of the batches in the journal file.</param>
+/// <param name="LengthBytes">The size of the batches; 0 for a truncation.</param>
 internal readonly record struct JournalEntry(TopicPartition Partition, Uuid TopicId, long From, long End, long Position, int LengthBytes);

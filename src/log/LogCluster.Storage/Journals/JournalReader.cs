@@ -9,15 +9,15 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int syncMar
 
     private readonly long _fileBytes = file.Length;
 
-    /// <summary>The number that the next frame must at least have.</summary>
+    /// <summary>The lowest valid number for the next frame.</summary>
     public long NextFrame { get; private set; } = firstFrame;
 
-    /// <summary>The position after the last sound frame. A crash may leave an incomplete one there.</summary>
+    /// <summary>The position after the last valid frame. A crash may leave an incomplete one there.</summary>
     public long EndPosition { get; private set; }
 
     public bool HasTornEnd => EndPosition < _fileBytes;
 
-    /// <summary>A sound frame follows a damaged one.</summary>
+    /// <summary>True if a valid frame follows a corrupt one.</summary>
     public bool IsDamaged { get; private set; }
 
     public IEnumerable<JournalEntry> Read()
@@ -39,7 +39,7 @@ internal sealed class JournalReader(IDiskFile file, long firstFrame, int syncMar
         }
     }
 
-    /// <summary>Reads the frame at a position; null if there is no sound one.</summary>
+    /// <summary>Reads the frame at a position; null if there is no valid one.</summary>
     private byte[]? ReadFrame(long position)
     {
         Span<byte> header = stackalloc byte[JournalFrame.HeaderBytes];

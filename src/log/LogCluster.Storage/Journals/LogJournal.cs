@@ -1,26 +1,27 @@
 namespace LogCluster.Storage.Journals;
 
 /// <summary>
-/// The journal of a log directory. It makes appended batches of all its logs durable with one flush (flush.policy=group). Appenders add
-/// entries to a frame in memory; <see cref="TrySync"/> writes and flushes it, while the next one fills up. Only a start after a crash reads
-/// the journal: the segments have the same batches, and a file goes when they are durable there (<see cref="Trim"/>). Without such topics
-/// it has no file. Thread-safe.
+/// The group commit journal of a log directory (<c>flush.policy=group</c>): one flush makes the appends of all its logs durable. Appenders
+/// add entries to an in-memory frame; <see cref="TrySync"/> writes and flushes it while the next frame fills. Only crash recovery reads the
+/// journal. <see cref="Trim"/> deletes a file once its batches are durable in the segments. No file exists unless a topic uses this policy.
+/// Thread-safe.
 /// </summary>
 public sealed class LogJournal : IDisposable
 {
-    /// <summary>A journal of the largest size has so many files.</summary>
+    /// <summary>The number of files in a journal at its size limit.</summary>
     private const int FilesMax = 8;
 
-    /// <summary>With more bytes in memory an appender writes them itself, so a slow disk slows producers down.</summary>
+    /// <summary>The frame size above which the appending thread writes the frame itself, which applies backpressure to producers.</summary>
     private const int FrameBytesMax = 16 << 20;
 
     /// <summary>
-    /// A frame starts with twice the size of the last one, up to this: when it has to grow, all appenders wait for the copy.
+    /// The limit on a frame's initial capacity, which is twice the previous frame's size. Growing a frame would block all appenders.
     /// </summary>
     private static int CapacityBytesMax => Knob.Of(4 << 20, min: JournalFrame.HeaderBytes);
 
     /// <summary>
-    /// Small frames overwrite zeros that were written ahead of them. The file then keeps its length, so a flush writes no metadata.
+    /// The space to preallocate with zeros for small frames. Overwriting it leaves the file length unchanged, so a flush writes no
+    /// metadata.
     /// </summary>
     private static int ZerosAheadBytes => Knob.Of(64 << 10, min: 2 << 10);
 
@@ -28,7 +29,7 @@ public sealed class LogJournal : IDisposable
 
     private readonly Lock _adding = new();
 
-    /// <summary>Held while the disk works. May be taken within the lock of a log, never the other way round.</summary>
+    /// <summary>Held during disk I/O. Lock order: a log's lock first, then this lock.</summary>
     private readonly Lock _writing = new();
     private readonly IDisk _disk;
     private readonly string _directory;
@@ -40,12 +41,12 @@ public sealed class LogJournal : IDisposable
     private List<IJournaledLog> _synced = [];
     private JournalFrame _next;
 
-    /// <summary>The frame that is being written. It stays while the disk is full.</summary>
+    /// <summary>The frame being written. It is retained for a retry while the disk is full.</summary>
     private JournalFrame? _current;
     private IDiskFile? _file;
     private long _position;
 
-    /// <summary>The file may have zeros up to here. A start takes them for a torn end.</summary>
+    /// <summary>The end of the preallocated zeros. Recovery treats them as a torn write.</summary>
     private long _zerosEnd;
     private long _syncedFrame;
 
@@ -53,7 +54,7 @@ public sealed class LogJournal : IDisposable
     private volatile IOException? _shortage;
     private volatile bool _isClosed;
 
-    /// <param name="bytesMax">With more bytes, logs are flushed so that files can be deleted.</param>
+    /// <param name="bytesMax">The journal size above which logs are flushed, so that files can be deleted.</param>
     /// <param name="syncMarker">A positive number that clients cannot guess; see <see cref="JournalFrame"/>.</param>
     /// <param name="failed">
     /// Called when the journal cannot be written or flushed. Nothing in it can be trusted then, so the log directory must go offline.
@@ -68,29 +69,31 @@ public sealed class LogJournal : IDisposable
             new JournalFrame(syncMarker, 1)
         );
 
-    /// <summary>True for a log directory whose node has not stopped cleanly since it wrote to its journal.</summary>
+    /// <summary>
+    /// Returns whether a log directory contains journal files, which means that no clean shutdown followed the last journal write.
+    /// </summary>
     public static bool HasFilesIn(IDisk disk, string directory) => JournalFile.FindAll(disk, directory).Count > 0;
 
     /// <summary>
-    /// Called after the first entry of each frame: <see cref="TrySync"/> and <see cref="Notify"/> are due. Runs within locks, so it may
-    /// only take a note.
+    /// Called after each frame's first entry, to schedule <see cref="TrySync"/> and <see cref="Notify"/>. Runs under locks, so it must not
+    /// do the work itself.
     /// </summary>
     public Action? EntryAdded { get; set; }
 
-    /// <summary>Called in the same way when logs should be flushed or files may be obsolete.</summary>
+    /// <summary>Called when logs should be flushed or files may be obsolete. Runs under locks, so it must only schedule the work.</summary>
     public Action? MaintenanceDue { get; set; }
 
     public JournalBypass Bypass { get; } = new();
 
-    /// <summary>Entries in frames up to this one are durable.</summary>
+    /// <summary>The number of the latest durable frame.</summary>
     internal long SyncedFrame => Volatile.Read(ref _syncedFrame);
 
-    /// <summary>The frame that takes entries now. It may be out of date at once.</summary>
+    /// <summary>The number of the frame that currently accepts entries. The value may be stale immediately.</summary>
     internal long OpenFrame => Volatile.Read(ref _next).Number;
 
-    /// <summary>Returns the number of the frame that has the entry.</summary>
-    /// <param name="from">The end of the log before.</param>
-    /// <param name="batches">Copied; empty for a truncation.</param>
+    /// <summary>Adds an entry for an append or truncation, and returns the number of its frame.</summary>
+    /// <param name="from">The log end offset before the append.</param>
+    /// <param name="batches">The appended batches, which are copied; empty for a truncation.</param>
     internal long Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
     {
         bool isFirst;
@@ -110,20 +113,20 @@ public sealed class LogJournal : IDisposable
     }
 
     /// <summary>
-    /// The disk's fault while the journal cannot grow; otherwise null. Nothing can be acknowledged then, so appends are refused.
+    /// The error that prevents the journal from growing, or null. Appends are rejected meanwhile, because they could not be acknowledged.
     /// </summary>
     internal IOException? Shortage =>
         _shortage is { } fault ? new($"The journal in {_directory} cannot grow: {fault.Message}", fault.HResult) : null;
 
     /// <summary>
-    /// Makes all entries durable that were added before. Returns false while the disk is full or no file can be opened; a later call
-    /// then tries again. Throws <see cref="IOException"/> when the log directory has failed.
+    /// Makes all entries durable that were added before. Returns false while the disk is full or no file can be opened; a later call then
+    /// retries. Throws <see cref="IOException"/> when the log directory has failed.
     /// </summary>
     public bool TrySync()
     {
         lock (_writing)
         {
-            // A frame that the full disk refused comes before the next one.
+            // A frame that the full disk rejected comes before the next one.
             return _isClosed || ((_current is null || TryFinish(_current)) && (!TryTakeNext() || TryFinish(_current!)));
         }
     }
@@ -148,7 +151,7 @@ public sealed class LogJournal : IDisposable
         {
             if (!TryWrite(frame.Number, frame.Seal()))
                 return false;
-            // Never tried again: the system may drop what it could not write.
+            // A failed flush is never retried, because the operating system may have dropped the unwritten pages.
             _file!.Flush();
             if (_position == 0)
                 _disk.FlushDirectory(_directory);
@@ -188,7 +191,7 @@ public sealed class LogJournal : IDisposable
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
-            // A start would take the rest for damage if a shorter frame followed.
+            // If a shorter frame followed, recovery would mistake the remaining bytes for corruption.
             _file?.SetLength(_position);
             _shortage = fault;
             return false;
@@ -197,7 +200,7 @@ public sealed class LogJournal : IDisposable
 
     private void WriteZerosAfter(int frameBytes)
     {
-        // They must last for several frames, or they would only add to the bytes written. A young file gets few.
+        // The zeros must cover several frames, or they would only add I/O. A new file gets few.
         const int FramesMin = 8;
         var end = _position + frameBytes;
         var count = (int)Math.Min(Math.Min(ZerosAheadBytes, _position), _fileBytesMax - end);
@@ -212,7 +215,7 @@ public sealed class LogJournal : IDisposable
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
-            // The frame itself has found room.
+            // The frame itself was written.
         }
     }
 
@@ -247,14 +250,16 @@ public sealed class LogJournal : IDisposable
         }
     }
 
-    /// <summary>Drops the references to a deleted log. A quiet journal keeps its file, and would keep the log in memory with it.</summary>
+    /// <summary>
+    /// Drops the references to a deleted log. An idle journal retains its file, and would otherwise keep the log in memory.
+    /// </summary>
     internal void Forget(IJournaledLog log)
     {
         lock (_files)
             _files.ForEach(file => file.Forget(log));
     }
 
-    /// <summary>Notifies the logs of which more is durable now, and starts writing their segments.</summary>
+    /// <summary>Notifies the logs whose entries became durable, and starts the write-back of their segments.</summary>
     public void Notify()
     {
         List<IJournaledLog> synced;
@@ -267,7 +272,7 @@ public sealed class LogJournal : IDisposable
             log.StartWriteBack();
     }
 
-    /// <summary>The log has batches that are neither durable nor in the journal: it must be flushed once.</summary>
+    /// <summary>Schedules a one-time flush of a log whose existing batches are neither durable nor journaled.</summary>
     internal void Join(IJournaledLog log)
     {
         lock (_adding)
@@ -276,7 +281,7 @@ public sealed class LogJournal : IDisposable
     }
 
     /// <summary>
-    /// The logs to flush now: those that joined, and while the journal is too large those with entries in its older files.
+    /// Returns the logs to flush now: newly joined logs, and those with entries in files that predate startup or exceed the size limit.
     /// </summary>
     internal IReadOnlyCollection<IJournaledLog> TakeUnflushed()
     {
@@ -313,7 +318,7 @@ public sealed class LogJournal : IDisposable
             var past = _files.Take(_file is null ? _files.Count : _files.Count - 1);
             foreach (var (index, file) in past.Index())
             {
-                // Truncations count as long as there is an older file.
+                // Truncation entries are needed as long as an older file exists.
                 if (!_isClosed && file.IsObsolete && (obsolete.Count == index || !file.HasTruncations))
                     obsolete.Add(file);
             }
@@ -334,14 +339,14 @@ public sealed class LogJournal : IDisposable
                 _disk.DeleteFile(file.Path);
         }
 
-        // Until then a crash could bring them back, so truncations must still be written down.
+        // Until this flush, a crash could restore the deleted files, so truncation entries are still needed.
         _disk.FlushDirectory(_directory);
         lock (_files)
             _files.RemoveAll(files.Contains);
     }
 
-    /// <summary>Takes over the files that a crash left, after their entries were applied.</summary>
-    /// <param name="nextFrame">Above the numbers of all frames in the files.</param>
+    /// <summary>Adopts the journal files from before a crash, after their entries were replayed.</summary>
+    /// <param name="nextFrame">A frame number greater than any in the files.</param>
     internal void Adopt(IEnumerable<JournalFile> files, long nextFrame)
     {
         lock (_files)
@@ -365,12 +370,12 @@ public sealed class LogJournal : IDisposable
         Delete(files);
     }
 
-    /// <summary>Ends all work, and leaves the files for the next start.</summary>
+    /// <summary>Closes the journal, and leaves its files for the next startup.</summary>
     public void Dispose()
     {
         lock (_writing)
         {
-            // Trimming must not take logs that are closed next for flushed ones.
+            // Trim must not assume that logs closed after this point were flushed.
             lock (_files)
                 _isClosed = true;
             _file?.Dispose();

@@ -29,7 +29,7 @@ public sealed class CompactionMarks
     /// <summary>Whether the log ends below its mark, because it is an unfinished copy of a compacted log.</summary>
     public bool IsPartialCopy => _log.View is var view && view.LogEndOffset < view.Mark.EndOffset;
 
-    /// <summary>Takes over the mark of the log that this log copies.</summary>
+    /// <summary>Adopts the compaction mark of the source log that this log replicates.</summary>
     public void Adopt(CompactionMark mark) => Store(mark, requiresRefetch: null);
 
     /// <summary>Sets a mark with a new id, which no other log has.</summary>
@@ -63,7 +63,7 @@ public sealed class CompactionMarks
 
     private CompactionMark Create(long endOffset) => new(endOffset, Interlocked.Increment(ref _lastId));
 
-    /// <summary>Changes the values that are not null.</summary>
+    /// <summary>Persists the mark and the refetch flag. A null argument leaves its value unchanged.</summary>
     private void Store(CompactionMark? mark, bool? requiresRefetch)
     {
         lock (_log.Sync)

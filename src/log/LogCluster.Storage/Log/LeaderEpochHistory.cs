@@ -3,10 +3,9 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The start offset of each leader epoch in one log (KIP-101, KIP-279). The log changes it under its lock; entries and lookups can be read
-/// from any thread, as each change replaces the immutable list. A change is written at once, except that of an epoch without records: that
-/// waits for the next append, so elections and starts write no file for idle partitions. The next flush of the log makes the file durable,
-/// before the recovery point passes it.
+/// The leader epoch cache of one log: the start offset of each epoch (KIP-101, KIP-279). Changes require the log's lock, and replace an
+/// immutable list that any thread may read. Changes are written immediately, but an epoch without records waits for the next append, so
+/// elections and restarts write nothing for idle partitions. The next log flush makes the file durable before the recovery point advances.
 /// </summary>
 public sealed class LeaderEpochHistory
 {
@@ -16,7 +15,9 @@ public sealed class LeaderEpochHistory
     private bool _isUnflushed;
     private bool _mayStayStale;
 
-    /// <summary>The file differs in an epoch that starts at the log end offset. A start drops such an epoch anyway.</summary>
+    /// <summary>
+    /// True if the file differs from memory in an epoch that starts at the log end offset. Startup drops such an epoch anyway.
+    /// </summary>
     private bool _isEndUnwritten;
 
     internal LeaderEpochHistory(IDisk disk, string directory, IEnumerable<EpochStart> entries)
@@ -26,13 +27,15 @@ public sealed class LeaderEpochHistory
         _entries = [.. entries];
     }
 
-    /// <summary>Each change is durable at once. A tiered log needs that, as its disk no longer shows the old epochs.</summary>
+    /// <summary>
+    /// Whether each change is flushed immediately. Tiered logs require this, because old epochs cannot be rebuilt from local segments.
+    /// </summary>
     internal bool IsDurable { get; set; }
 
-    /// <summary>The epochs with their first offsets. Both ascend.</summary>
+    /// <summary>The leader epochs and their start offsets, in ascending order.</summary>
     public IReadOnlyList<EpochStart> Entries => _entries;
 
-    /// <summary><see cref="LeaderEpoch.None"/> without entries.</summary>
+    /// <summary>The latest leader epoch, or <see cref="LeaderEpoch.None"/> if there are no entries.</summary>
     public LeaderEpoch Latest => _entries is [.., var last] ? last.Epoch : LeaderEpoch.None;
 
     /// <summary>
@@ -45,7 +48,7 @@ public sealed class LeaderEpochHistory
             Replace(entries);
     }
 
-    /// <summary>As <see cref="Assign"/>, for the epoch of a leader that has appended nothing yet.</summary>
+    /// <summary>Like <see cref="Assign"/>, but defers the file write, because the new leader has appended nothing yet.</summary>
     internal void AssignAtEnd(LeaderEpoch epoch, long logEndOffset)
     {
         if (EntriesWith(epoch, logEndOffset) is { } entries)
@@ -66,7 +69,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// Called before batches are appended: adds every epoch that starts in them. The last has <paramref name="lastEpoch"/>.
+    /// Adds every epoch that starts in these batches, before they are appended. <paramref name="lastEpoch"/> is the epoch of the last
+    /// batch.
     /// </summary>
     internal void AssignFrom(ReadOnlySpan<byte> batches, LeaderEpoch lastEpoch)
     {
@@ -88,7 +92,7 @@ public sealed class LeaderEpochHistory
     /// </summary>
     public OffsetAndEpoch EndOffsetFor(LeaderEpoch epoch, long logEndOffset) => EndOffsetFor(_entries, epoch, logEndOffset);
 
-    /// <summary>Finds the end of an epoch among entries that are not in a file, in ascending order.</summary>
+    /// <summary>Finds an epoch's end offset in the given entries, which must be in ascending order.</summary>
     public static OffsetAndEpoch EndOffsetFor(ReadOnlySpan<EpochStart> entries, LeaderEpoch epoch, long logEndOffset)
     {
         if (epoch.Value < 0 || entries.Length == 0 || epoch > entries[^1].Epoch)
@@ -117,8 +121,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// Removes epochs outside the log while it is being opened. A full disk must not prevent that: the file then keeps entries that the
-    /// next start removes again.
+    /// Removes the epochs outside the log's offset range while the log is opened. Succeeds even on a full disk; the next startup then
+    /// removes the stale entries again.
     /// </summary>
     internal void TrimTo(long logStartOffset, long logEndOffset)
     {
@@ -130,7 +134,7 @@ public sealed class LeaderEpochHistory
         TruncateFromStart(logStartOffset);
     }
 
-    /// <summary>Replaces the first entry with these while the log is being opened. A full disk must not prevent that either.</summary>
+    /// <summary>Replaces the oldest entry with these entries while the log is opened. Succeeds even on a full disk.</summary>
     internal void ReplaceOldest(List<EpochStart> entries)
     {
         _mayStayStale = true;
@@ -150,8 +154,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// Removes epochs that end below the new log start offset. The epoch that contains it then starts there. A full disk must not prevent
-    /// that, because deleting records is what frees it; see <see cref="TrimTo"/>.
+    /// Removes the epochs below the new log start offset, and moves the first remaining epoch to that offset. Succeeds even on a full disk,
+    /// because deleting records must be able to free space; see <see cref="TrimTo"/>.
     /// </summary>
     internal void TruncateFromStart(long logStartOffset)
     {
@@ -166,9 +170,7 @@ public sealed class LeaderEpochHistory
         _mayStayStale = false;
     }
 
-    /// <summary>
-    /// Takes over the entries of another log with the same records, which also knows the epochs of leaders that appended nothing.
-    /// </summary>
+    /// <summary>Copies the entries of another log with the same records, including the epochs that have no records.</summary>
     internal void CopyFrom(LeaderEpochHistory other)
     {
         if (!_entries.SequenceEqual(other._entries))
@@ -181,7 +183,7 @@ public sealed class LeaderEpochHistory
             Replace([]);
     }
 
-    /// <summary>Writes all entries at once, so that a crash leaves either all of them or none.</summary>
+    /// <summary>Replaces all entries in one atomic write, so that a crash leaves either all of them or none.</summary>
     internal void Replace(EpochStart[] entries)
     {
         try

@@ -5,8 +5,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The state that the parts of a <see cref="PartitionLog"/> share: its segments, its files and its producers. A part holds
-/// <see cref="Sync"/> while it changes them, and ends by publishing a new <see cref="View"/> for readers.
+/// The segments, files and producer state that the components of a <see cref="PartitionLog"/> share. A component holds <see cref="Sync"/>
+/// during a change, and then publishes a new <see cref="View"/> for readers.
 /// </summary>
 internal sealed class LocalLog
 {
@@ -43,7 +43,7 @@ internal sealed class LocalLog
 
     public LogSegment Active => _view.Segments[^1];
 
-    /// <summary>The log differs from what the last clean stop left.</summary>
+    /// <summary>True if the log has changed since the last clean shutdown.</summary>
     public bool HasChanged { get; private set; }
 
     public bool IsFailed => _failed;
@@ -54,7 +54,7 @@ internal sealed class LocalLog
 
     private long FirstUnstableOffset => Producers.FirstUnstableOffset ?? LogView.NoOffset;
 
-    /// <summary>Everything below was compacted; null for a log that never was. The log directory keeps it in a checkpoint.</summary>
+    /// <summary>The offset below which the log is compacted; null if it never was. The log directory checkpoints it.</summary>
     public long? CompactedOffset
     {
         get => Volatile.Read(ref _compactedOffset) is var offset and >= 0 ? offset : null;
@@ -82,7 +82,7 @@ internal sealed class LocalLog
             throw new IOException($"the log {Partition} has failed and accepts no changes until it is opened again");
     }
 
-    /// <summary>Runs a change that cannot be undone: when it throws, the log has failed.</summary>
+    /// <summary>Runs an irreversible change, and marks the log as failed if it throws.</summary>
     public void ChangeOrFail(Action change)
     {
         try
@@ -133,7 +133,7 @@ internal sealed class LocalLog
     public void PublishWith(long logStartOffset, LogSegment[]? segments = null) =>
         Publish(segments ?? _view.Segments, logStartOffset, _view.LogEndOffset, _view.LastAppendOffset, _view.LastAppendPosition);
 
-    /// <summary>Transactions whose markers are below the offset no longer hold back the last stable offset.</summary>
+    /// <summary>Stops tracking transactions whose markers are below the offset, so that the last stable offset can advance.</summary>
     public void ForgetTransactionsBelow(long offset)
     {
         var hasRemoved = Producers.RemoveTransactionsEndedBelow(offset);
@@ -141,10 +141,12 @@ internal sealed class LocalLog
             PublishWith(_view.LogStartOffset);
     }
 
-    /// <summary>The files may differ from the state in memory, so the log accepts no more changes.</summary>
+    /// <summary>Marks the log as failed. It rejects further changes, because its files may differ from its in-memory state.</summary>
     public void Fail() => _failed = true;
 
-    /// <summary>Takes over the files of a copy, but keeps its own producers: their records may have been deleted.</summary>
+    /// <summary>
+    /// Switches to the files of a copy. Retains the current producer state, because the producers' records may have been deleted.
+    /// </summary>
     public void ContinueWith(LocalLog copy)
     {
         Invariant.Check(copy.View.LogEndOffset == _view.LogEndOffset && copy.View.LogStartOffset == _view.LogStartOffset);

@@ -10,7 +10,7 @@ public sealed record LogConfig
 {
     public static readonly LogConfig Default = new();
 
-    /// <summary>segment.bytes</summary>
+    /// <summary>segment.bytes: the size at which the active segment rolls.</summary>
     public int SegmentBytes { get; init; } = 1 << 30;
 
     /// <summary>
@@ -24,24 +24,24 @@ public sealed record LogConfig
     /// <summary>segment.index.bytes: the limit of the offset index, and of the time index.</summary>
     public int IndexBytesMax { get; init; } = 10 << 20;
 
-    /// <summary>index.interval.bytes</summary>
+    /// <summary>index.interval.bytes: the number of log bytes between index entries.</summary>
     public int IndexIntervalBytes { get; init; } = 4096;
 
     internal IndexSettings Indexes => new(IndexIntervalBytes, IndexBytesMax);
 
-    /// <summary>retention.ms; -1: no limit.</summary>
+    /// <summary>retention.ms: the age at which segments are deleted; -1 for no limit.</summary>
     public long RetentionMs { get; init; } = 7L * 24 * 3600 * 1000;
 
-    /// <summary>retention.bytes, of one partition; -1: no limit.</summary>
+    /// <summary>retention.bytes: the partition size above which old segments are deleted; -1 for no limit.</summary>
     public long RetentionBytes { get; init; } = -1;
 
     /// <summary>Whether cleanup.policy has "delete". Without it only segments below the log start offset are deleted.</summary>
     public bool DeletesByRetention { get; init; } = true;
 
-    /// <summary>Whether cleanup.policy has "compact" now.</summary>
+    /// <summary>Whether cleanup.policy currently includes "compact".</summary>
     public bool Compacts { get; init; }
 
-    /// <summary>min.cleanable.dirty.ratio: compaction waits until this share of the log is new.</summary>
+    /// <summary>min.cleanable.dirty.ratio: the uncompacted fraction of the log that triggers compaction.</summary>
     public double MinCleanableRatio { get; init; } = 0.5;
 
     /// <summary>min.compaction.lag.ms: younger records are not compacted.</summary>
@@ -56,7 +56,7 @@ public sealed record LogConfig
     /// <summary>flush.messages: flush when this many offsets are not durable; 1 flushes before each append returns.</summary>
     public long FlushMessages { get; init; } = long.MaxValue;
 
-    /// <summary>flush.ms</summary>
+    /// <summary>flush.ms: how long appended records may remain unflushed.</summary>
     public long FlushMs { get; init; } = long.MaxValue;
 
     /// <summary>flush.policy=group: batches are acknowledged when the journal of the log directory has made them durable.</summary>
@@ -70,21 +70,25 @@ public sealed record LogConfig
     /// <summary>file.delete.delay.ms: how long the files of deleted segments stay under another name.</summary>
     public long FileDeleteDelayMs { get; init; } = 60_000;
 
-    /// <summary>producer.id.expiration.ms</summary>
+    /// <summary>producer.id.expiration.ms: how long the state of an idle producer is retained.</summary>
     public int ProducerIdExpirationMs { get; init; } = 24 * 3600 * 1000;
 
-    /// <summary>Null unless the topic has remote.storage.enable, and this node has a bucket.</summary>
+    /// <summary>The tiered storage settings; null unless the topic sets remote.storage.enable and this node has an object store.</summary>
     public TierConfig? Tier { get; init; }
 
     public bool IsTiered => Tier is not null;
 }
 
-/// <summary>The settings of a log whose old segments move to a bucket (KIP-405). For each number, -1 means no limit.</summary>
-/// <param name="LocalRetentionMs">local.retention.ms: a segment that the bucket has leaves the disk at this age.</param>
-/// <param name="LocalRetentionBytes">local.retention.bytes: it also leaves if the disk keeps so much without it.</param>
-/// <param name="CopyLagMs">remote.copy.lag.ms: a segment is copied at this age (KIP-1241).</param>
-/// <param name="CopyLagBytes">remote.copy.lag.bytes: it is also copied when so many bytes follow it.</param>
-/// <param name="IsCopyDisabled">remote.log.copy.disable: the bucket is only read, and local retention does not apply (KIP-950).</param>
+/// <summary>The tiered storage settings of a log (KIP-405). For each number, -1 means no limit.</summary>
+/// <param name="LocalRetentionMs">local.retention.ms: the age at which the local copy of an uploaded segment is deleted.</param>
+/// <param name="LocalRetentionBytes">
+/// local.retention.bytes: a local copy is also deleted if this many local bytes remain without it.
+/// </param>
+/// <param name="CopyLagMs">remote.copy.lag.ms: the age at which a segment is uploaded (KIP-1241).</param>
+/// <param name="CopyLagBytes">remote.copy.lag.bytes: a segment is also uploaded once this many bytes follow it.</param>
+/// <param name="IsCopyDisabled">
+/// remote.log.copy.disable: the object store is read-only, and local retention does not apply (KIP-950).
+/// </param>
 public sealed record TierConfig(long LocalRetentionMs, long LocalRetentionBytes, long CopyLagMs, long CopyLagBytes, bool IsCopyDisabled);
 
 /// <summary>Selects the batches that a replica flushes before it acknowledges them. Thread-safe.</summary>

@@ -4,12 +4,12 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// What a reader can see of a log at one moment: its offsets and its segments. Immutable. The log publishes a new view with each change, so
-/// a reader never waits for an append and never sees half of one.
+/// An immutable snapshot of a log's offsets and segments. The log publishes a new view with each change, so readers never wait for an
+/// append or see a partial one.
 /// </summary>
 public sealed class LogView
 {
-    /// <summary>Means that no transaction is open.</summary>
+    /// <summary>The value of <c>FirstUnstableOffset</c> when no transaction is open.</summary>
     public const long NoOffset = long.MaxValue;
 
     internal LogView(
@@ -37,7 +37,7 @@ public sealed class LogView
     /// <summary>The first offset that can be read from the disk. Only in a tiered log is it above the log start offset.</summary>
     public long LocalStartOffset => Math.Max(LogStartOffset, BaseOffset);
 
-    /// <summary>The first records are only in the bucket.</summary>
+    /// <summary>True if the oldest records exist only in the object store.</summary>
     public bool HasRemotePart => LogStartOffset < BaseOffset;
 
     /// <summary>The offset of the next record.</summary>
@@ -48,10 +48,10 @@ public sealed class LogView
     /// </summary>
     public long FirstUnstableOffset { get; }
 
-    /// <summary>The first offset that read_committed may not pass (KIP-98).</summary>
+    /// <summary>Returns the last stable offset, below which read_committed consumers may read (KIP-98).</summary>
     public long LastStableOffset(long highWatermark) => Math.Min(highWatermark, Math.Max(FirstUnstableOffset, LogStartOffset));
 
-    /// <summary>Identifies the tombstones and markers that these segments lack.</summary>
+    /// <summary>Identifies the tombstones and transaction markers that compaction has removed from these segments.</summary>
     public CompactionMark Mark { get; internal init; } = CompactionMark.None;
 
     /// <summary>Whether the log contains no batch and no open transaction, not even below its log start offset.</summary>
@@ -89,7 +89,9 @@ public sealed class LogView
     internal long NewestMsOf(int segment) =>
         LargestTimestampOf(segment).TimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].LastAppendMs;
 
-    /// <summary>The time by which a segment ages on the disk of a tiered log. A timestamp in the future does not keep it there.</summary>
+    /// <summary>
+    /// Returns a segment's time for local retention. It is capped at the last append time, so future timestamps cannot prevent deletion.
+    /// </summary>
     internal long WrittenMsOf(int segment) => Math.Min(NewestMsOf(segment), Segments[segment].LastAppendMs);
 
     /// <summary>The timestamp of the segment's first batch, or the time of its creation when that has none.</summary>

@@ -5,17 +5,16 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The log of one partition: segments in one directory. Changes take one lock, are synchronous and are in effect when the call returns.
-/// Reads take no lock: they use the newest <see cref="View"/> and lease segments, so they neither wait for appends nor see half of one.
-/// The log reads no clock: callers pass the time, in milliseconds since 1970.
+/// The log of one partition: segments in one directory. Changes are synchronous and take one lock. Reads take no lock: they use the latest
+/// <see cref="View"/> and lease segments, so they never wait for an append or see a partial one. The log reads no clock; callers pass the
+/// time, in milliseconds since 1970.
 /// <para>
-/// When the write of an append throws an IOException, the log does not contain its batches; when only its flush does, it does, and they may
-/// be committed. A log fails (<see cref="IsFailed"/>) when a flush fails, or when its files may differ from its state in memory. A failed
-/// log can be read but refuses changes: appends return KAFKA_STORAGE_ERROR, other changes throw. Opening the log again repairs it. A failed
-/// flush is never retried.
+/// If an append's write throws an IOException, its batches are not in the log. If only its flush throws, they are in the log and may be
+/// committed. A log fails (<see cref="IsFailed"/>) when a flush fails, or when its files may differ from its in-memory state. A failed log
+/// remains readable, but appends return KAFKA_STORAGE_ERROR and other changes throw. Reopening repairs it. A failed flush is never retried.
 /// </para>
-/// This type appends, reads and moves. Its parts flush, truncate and delete; they share a <see cref="LocalLog"/>.
-/// The owner calls <see cref="Close"/>; otherwise the next open treats the log as crashed.
+/// This type implements appends, reads and moves. Its components flush, truncate and delete, and share a <see cref="LocalLog"/>. The owner
+/// must call <see cref="Close"/>, or the next open runs crash recovery.
 /// </summary>
 public sealed class PartitionLog : IDisposable
 {
@@ -44,7 +43,7 @@ public sealed class PartitionLog : IDisposable
     public static PartitionLog Open(IDisk disk, string directory, TopicPartition partition, LogConfig config, LogOpenOptions options)
     {
         var loaded = LogLoader.Load(disk, directory, config, options);
-        // Recovery may have truncated compacted records. Those that come into their place are not compacted.
+        // Recovery may have truncated compacted records. New records at those offsets are not compacted.
         var compactedOffset = options.CompactedOffset is { } offset ? Math.Min(offset, loaded.LogEndOffset) : (long?)null;
         var local = new LocalLog(disk, directory, partition, config, loaded) { CompactedOffset = compactedOffset };
         return new PartitionLog(local, new CompactionMarks(local, loaded.HasCompactionMark, options.MarkIdBase), loaded.Report);
@@ -114,7 +113,7 @@ public sealed class PartitionLog : IDisposable
 
     public LogRecoveryReport RecoveryReport { get; }
 
-    /// <summary>The part of the log that can be read now. All its offsets are from the same moment.</summary>
+    /// <summary>A consistent snapshot of the log's current offsets and segments.</summary>
     public LogView View => _local.View;
 
     public long LogStartOffset => _local.View.LogStartOffset;
@@ -122,18 +121,18 @@ public sealed class PartitionLog : IDisposable
     /// <inheritdoc cref="LogView.LocalStartOffset"/>
     public long LocalStartOffset => _local.View.LocalStartOffset;
 
-    /// <summary>The sizes and the problems of its part in the bucket; null unless it is tiered.</summary>
+    /// <summary>The tiered storage sizes and errors of this log; null unless it is tiered.</summary>
     public RemoteStatus? RemoteStatus => Config.IsTiered ? Tier.Remote?.Status : null;
 
-    /// <summary>The records below this offset are only in the bucket, and reads from there fail; 0 if they do not.</summary>
+    /// <summary>The local start offset while remote reads are failing, which makes earlier records unreadable; otherwise 0.</summary>
     public long UnreadableEndOffset => Config.IsTiered && Tier.Remote is { IsUnreadable: true } ? LocalStartOffset : 0;
 
     public long LogEndOffset => _local.View.LogEndOffset;
 
-    /// <summary>Everything below this offset is durable.</summary>
+    /// <summary>The offset below which all records are durable.</summary>
     public long RecoveryPoint => _local.Files.Unflushed.RecoveryPoint;
 
-    /// <summary>Bytes of all segments.</summary>
+    /// <summary>The total size of the local segments.</summary>
     public long SizeBytes => RetentionPolicy.SizeBytes(_local.View);
 
     public int SegmentCount => _local.View.Segments.Length;
@@ -143,9 +142,9 @@ public sealed class PartitionLog : IDisposable
     internal bool IsClosed => _local.IsClosed;
 
     /// <summary>
-    /// Appends validated batches at the end of the log, and writes their base offsets and <paramref name="epoch"/> into
-    /// <paramref name="batches"/>, which the log does not keep. Refuses batches that contradict the producer state, and answers a duplicate
-    /// with its first offsets. With flush.messages at 1 the batches are durable on return.
+    /// Appends validated batches, and writes their base offsets and <paramref name="epoch"/> in place into <paramref name="batches"/>,
+    /// which the log does not retain. Rejects batches that conflict with the producer state, and returns the original offsets for a
+    /// duplicate. With <c>flush.messages=1</c>, the batches are durable on return.
     /// </summary>
     public AppendResult AppendAsLeader(
         Memory<byte> batches,
@@ -174,8 +173,8 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <summary>
-    /// Appends batches from another replica's log and keeps their offsets and epochs. Ends before the first damaged batch, and refuses it
-    /// if nothing precedes it (CORRUPT_MESSAGE). Refuses batches below the log end offset (OFFSET_OUT_OF_RANGE).
+    /// Appends another replica's batches with their original offsets and epochs, up to the first corrupt batch. Returns CORRUPT_MESSAGE if
+    /// the first batch is corrupt, and OFFSET_OUT_OF_RANGE for batches below the log end offset.
     /// </summary>
     public AppendResult AppendAsFollower(ReadOnlyMemory<byte> batches, long wallClockMs)
     {
@@ -278,7 +277,7 @@ public sealed class PartitionLog : IDisposable
     /// larger (KIP-74). With <paramref name="committedOnly"/> the result lists the aborted transactions in that range; the caller limits
     /// <paramref name="upToOffset"/> to <see cref="LogView.LastStableOffset"/>. Errors: OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE for damaged
     /// data, and KAFKA_STORAGE_ERROR when the log is closed meanwhile. Below the local start offset the result may be
-    /// <see cref="ReadResult.IsPending"/>, and KAFKA_STORAGE_ERROR says that the bucket does not respond.
+    /// <see cref="ReadResult.IsPending"/>, and KAFKA_STORAGE_ERROR says that the object store does not respond.
     /// </summary>
     public ReadResult Read(
         long offset,
@@ -289,8 +288,8 @@ public sealed class PartitionLog : IDisposable
     ) => LogReader.Read(this, new(offset, maxBytes, upToOffset, minOneBatch, committedOnly, User: null), usesBucket: true);
 
     /// <summary>
-    /// The first record with this timestamp or a larger one (ListOffsets by time); null when there is none. Looks into batches, so it costs
-    /// more than a read. It searches only the disk; <see cref="Tier"/> also searches the bucket.
+    /// Finds the first record at or after a timestamp (ListOffsets); null if there is none. It decodes batches, so it costs more than a
+    /// read. It searches only local segments; <see cref="Tier"/> also searches the object store.
     /// </summary>
     public FoundRecord? FindByTimestamp(long timestampMs) =>
         TimestampLookup.Find(this, view => TimestampLookup.TryFindByTimestamp(view, timestampMs));
@@ -298,10 +297,10 @@ public sealed class PartitionLog : IDisposable
     /// <summary>The first record with the largest timestamp of the log (KIP-734); null in an empty log.</summary>
     public FoundRecord? FindMaxTimestamp() => TimestampLookup.Find(this, TimestampLookup.TryFindMaxTimestamp);
 
-    /// <summary>The first offset that read_committed may not pass (KIP-98).</summary>
+    /// <summary>Returns the last stable offset, below which read_committed consumers may read (KIP-98).</summary>
     public long LastStableOffset(long highWatermark) => _local.View.LastStableOffset(highWatermark);
 
-    /// <summary>Transactions whose markers are below the high watermark no longer hold back the last stable offset.</summary>
+    /// <summary>Lets the last stable offset advance past the transactions whose markers are below the high watermark.</summary>
     public void OnHighWatermarkAdvanced(long highWatermark)
     {
         if (_local.View.FirstUnstableOffset == LogView.NoOffset)
@@ -314,8 +313,8 @@ public sealed class PartitionLog : IDisposable
     public RecordRemoval? LastRemoval => Retention.Removals.Last;
 
     /// <summary>
-    /// The producers that have not expired (DescribeProducers). After a start the log keeps the others for up to an hour, only to recognise
-    /// their retries.
+    /// Returns the unexpired producers (DescribeProducers). After startup, the log retains expired producers for up to an hour, only to
+    /// detect their retries.
     /// </summary>
     public IEnumerable<ProducerState> GetActiveProducers(long wallClockMs) =>
         GetProducers().Where(producer => !producer.IsExpired(wallClockMs, Config.ProducerIdExpirationMs));
@@ -358,7 +357,7 @@ public sealed class PartitionLog : IDisposable
             return _local.Producers.RemoveExpired(wallClockMs, Config.ProducerIdExpirationMs);
     }
 
-    /// <summary>Which maintenance the log needs next, and when. None while it is failed or closed.</summary>
+    /// <summary>Returns the log's next maintenance deadlines. A failed or closed log has none.</summary>
     public MaintenanceDeadlines NextMaintenance(long monotonicMs)
     {
         lock (_local.Sync)
@@ -375,12 +374,12 @@ public sealed class PartitionLog : IDisposable
     }
 
     /// <summary>
-    /// Continues with the files of a copy in another directory. Readers notice nothing, and changes wait. Returns the files that the log
-    /// leaves behind; null if it cannot move now.
+    /// Switches the log to a copy in another directory. Reads continue, and changes wait. Returns the old files, or null if the log cannot
+    /// move now.
     /// </summary>
-    /// <param name="complete">Gives the copy the last records, while nothing changes this log. Returns false if it cannot.</param>
+    /// <param name="complete">Appends the remaining records to the copy while this log is locked. Returns false if it cannot.</param>
     /// <param name="promote">
-    /// Gives the copy its final name and opens it. If that throws, this log fails: the next start may use either copy, so neither may get
+    /// Gives the copy its final name and opens it. If that throws, this log fails: the next startup may use either copy, so neither may get
     /// more records.
     /// </param>
     internal FormerFiles? TryMove(Func<bool> complete, Func<PartitionLog> promote, LogJournal journal)
@@ -437,10 +436,12 @@ public sealed class PartitionLog : IDisposable
     public void Dispose() => _local.Close();
 }
 
-/// <summary>The files of a log in the directory that it has left.</summary>
+/// <summary>The files that remain in a log's old directory after a move.</summary>
 internal sealed record FormerFiles(string Directory, LogSegment[] Segments, JournaledTail? Tail)
 {
-    /// <summary>Afterwards the directory may be renamed and deleted: only readers that have a file open still use it.</summary>
+    /// <summary>
+    /// Retires the old segments, so that the directory can be renamed and deleted. Readers with open files can still finish.
+    /// </summary>
     public void Release()
     {
         foreach (var segment in Segments)

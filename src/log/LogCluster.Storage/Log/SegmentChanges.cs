@@ -6,7 +6,7 @@ namespace LogCluster.Storage;
 /// <summary>
 /// Rolls, truncates and deletes the segments of one log, with their snapshots and pending flushes. A change returns the new list of
 /// segments for the log to publish. Files of deleted segments stay under another name for <c>file.delete.delay.ms</c>, and until their last
-/// reader is done. The next start deletes those that remain after a stop. Under the log's lock.
+/// reader is done. The next startup deletes those that remain after a stop. Requires the log's lock.
 /// </summary>
 internal sealed class SegmentChanges(
     IDisk disk,
@@ -60,7 +60,7 @@ internal sealed class SegmentChanges(
         return ([.. view.Segments[..index], truncated], endOffset);
     }
 
-    /// <param name="keptSnapshot">The start of a segment that takes their place.</param>
+    /// <param name="keptSnapshot">The base offset of a replacement segment, whose producer snapshot is retained.</param>
     public void Delete(LogSegment[] segments, LogConfig config, long keptSnapshot = -1)
     {
         foreach (var segment in segments)
@@ -77,8 +77,8 @@ internal sealed class SegmentChanges(
     }
 
     /// <summary>
-    /// Gives the files of a compacted segment their second name, <c>.swap</c>. From now on a crash makes the next start complete the
-    /// replacement; while one file is still named <c>.cleaned</c>, it undoes it. When this throws, nothing has changed.
+    /// Commits a segment swap by renaming the compacted files from <c>.cleaned</c> to <c>.swap</c>. After a crash, startup completes the
+    /// swap, or rolls it back if a <c>.cleaned</c> file remains. If this method throws, the log is unchanged.
     /// </summary>
     public void PrepareReplacement(LogSegment merged)
     {
@@ -100,7 +100,7 @@ internal sealed class SegmentChanges(
         }
     }
 
-    /// <summary>Puts a prepared segment into the place of others.</summary>
+    /// <summary>Replaces the old segments with a prepared segment, and returns the new segment.</summary>
     public LogSegment Replace(IReadOnlyList<LogSegment> old, LogSegment merged, LogConfig config)
     {
         Delete([.. old], config, keptSnapshot: merged.BaseOffset);
@@ -118,7 +118,7 @@ internal sealed class SegmentChanges(
         };
     }
 
-    /// <summary>The name that a file of a compacted segment gets in the log.</summary>
+    /// <summary>Returns the final path of one of a compacted segment's files.</summary>
     private string NameOf(LogSegment merged, string extension) => new SegmentFile(directory, merged.BaseOffset, extension).Path;
 
     private void DeleteLater(LogSegment segment, long delayMs)
@@ -129,7 +129,7 @@ internal sealed class SegmentChanges(
 
     /// <summary>
     /// Renames the files of a segment, so that new segments can use their names; readers keep the files open. When this throws, the segment
-    /// remains readable. An index that keeps its name is harmless: a new segment replaces it, and a start deletes it.
+    /// remains readable. An index that keeps its name is harmless: a new segment replaces it, and a startup deletes it.
     /// </summary>
     public void RenameFiles(LogSegment segment)
     {
@@ -150,7 +150,7 @@ internal sealed class SegmentChanges(
     }
 
     /// <summary>
-    /// Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next start retries.
+    /// Removes and returns a deleted segment that is due and has no readers, or null. If unlinking fails, the next startup retries.
     /// </summary>
     public LogSegment? TakePurgeable(long monotonicMs)
     {

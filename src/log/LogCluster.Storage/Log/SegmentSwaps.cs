@@ -3,16 +3,16 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Puts segments that compaction or repair wrote into the place of old ones. They were written without the lock, so it checks that the log
-/// has not changed there meanwhile. Thread-safe.
+/// Replaces segments with the output of compaction or repair. That output was written without the lock, so it first checks that the old
+/// segments are unchanged. Thread-safe.
 /// </summary>
 internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
 {
     private volatile bool _isMoving;
 
     /// <summary>
-    /// A copy in another log directory follows this log. Compaction has to wait: it could remove a tombstone that was not copied yet, while
-    /// the copy already has the records that it deletes.
+    /// True while the log is copied to another log directory. Compaction is paused, because it could remove an uncopied tombstone for a
+    /// record that the copy already contains.
     /// </summary>
     public bool IsMoving
     {
@@ -35,8 +35,8 @@ internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
     }
 
     /// <summary>
-    /// Whether the log still has this segment. Unlike <see cref="LocalLog.View"/> it waits for a truncation, which removes leader epochs
-    /// before readers see the shorter log: the removed batches then look damaged.
+    /// Returns whether the log still contains a segment. Unlike <see cref="LocalLog.View"/>, it waits for a running truncation. A
+    /// truncation removes leader epochs before it publishes the view, so the removed batches briefly look corrupt.
     /// </summary>
     public bool Contains(LogSegment segment)
     {
@@ -44,9 +44,7 @@ internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
             return log.View.Segments.Contains(segment);
     }
 
-    /// <summary>
-    /// Everything below the offset is compacted now, unless the log was truncated again since it had this number of truncations.
-    /// </summary>
+    /// <summary>Records that the log is compacted below an offset, unless its truncation count has changed.</summary>
     public void OnCompacted(long offset, int truncations)
     {
         lock (log.Sync)
@@ -56,10 +54,10 @@ internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
         }
     }
 
-    /// <summary>Puts a compacted segment into the place of others. False when the log has changed there meanwhile.</summary>
+    /// <summary>Replaces the old segments with a rewritten segment. Returns false if they have changed meanwhile.</summary>
     /// <param name="truncations">
-    /// For a compaction: false also if the log has had another number of truncations, moves, or is compacted no more. Null if only
-    /// truncations of these segments matter.
+    /// The truncation count when the compaction started. The swap fails if the count has changed, the log is moving, or compaction is
+    /// disabled. Null skips these checks.
     /// </param>
     /// <param name="isByKey">False for a compaction that does not depend on <c>cleanup.policy</c>.</param>
     /// <param name="removedEndOffset">The offset after the last tombstone or marker that the compaction removed; 0 for none.</param>

@@ -4,8 +4,8 @@ using LogCluster.Storage.Producers;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// The checked batches of one append, before anything is written: they have their offsets, and the producer state has accepted or refused
-/// them. After an error or for a duplicate nothing must be written.
+/// The result of assigning offsets and checking the producer state for an append, before anything is written. Rejected and duplicate
+/// batches must not be written.
 /// </summary>
 /// <param name="SizeBytes">How many of the bytes to write: those before the first damaged batch.</param>
 [StructLayout(LayoutKind.Auto)]
@@ -13,7 +13,10 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
 {
     public bool MustBeWritten => Result is { Succeeded: true, IsDuplicate: false };
 
-    /// <summary>Writes offsets from <paramref name="nextOffset"/> on and the epoch into the batches; the checksum covers neither.</summary>
+    /// <summary>
+    /// Stages a leader append: writes the epoch and the offsets from <paramref name="nextOffset"/> on into the batches, and checks the
+    /// producer state. The checksum covers neither field.
+    /// </summary>
     public static StagedAppend AsLeader(
         Memory<byte> batches,
         long nextOffset,

@@ -1,11 +1,14 @@
 namespace LogCluster.Storage.Objects;
 
-/// <summary>A place for objects: a bucket of S3, or a directory. Immutable.</summary>
-/// <param name="KeyPrefix">Begins the key of each object.</param>
+/// <summary>The location of an object store: an S3 bucket or a directory. Immutable.</summary>
+/// <param name="KeyPrefix">The prefix of every object key.</param>
 public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyPrefix)
 {
-    /// <summary>Reads s3://BUCKET/PREFIX with its options, or a path. Throws <see cref="FormatException"/> with one sentence.</summary>
-    /// <param name="name">That sentence calls the text so.</param>
+    /// <summary>
+    /// Parses <c>s3://BUCKET/PREFIX</c> with its options, or a directory path. Throws <see cref="FormatException"/> with a one-sentence
+    /// message.
+    /// </summary>
+    /// <param name="name">The name of the value in error messages.</param>
     public static BucketAddress Parse(string text, string name)
     {
         if (!text.Contains("://", StringComparison.Ordinal))
@@ -14,7 +17,7 @@ public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyP
             throw new FormatException($"{name} must be s3://BUCKET/PREFIX, or a directory.");
         if (url.IsFile)
             return new(S3: null, url.LocalPath, "");
-        // A secret key may have a slash, and would then pass for a part of the prefix.
+        // A secret key may contain a slash, and would then be parsed as part of the prefix.
         if (text.Contains('@', StringComparison.Ordinal))
             throw new FormatException($"{name} must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.");
         var (endpoint, region) = ((Uri?)null, (string?)null);
@@ -37,7 +40,7 @@ public sealed record BucketAddress(S3Address? S3, string? Directory, string KeyP
         return new(new(url.Host, endpoint, region, UsesPathStyle: endpoint is not null), Directory: null, prefix is "" ? "" : prefix + '/');
     }
 
-    /// <summary>Reads the address of a store. Throws <see cref="FormatException"/>.</summary>
+    /// <summary>Parses an object store's HTTP or HTTPS endpoint. Throws <see cref="FormatException"/>.</summary>
     public static Uri EndpointOf(string text, string name) =>
         Uri.TryCreate(text, UriKind.Absolute, out var url) && url is { Scheme: "http" or "https", UserInfo: "" }
             ? url

@@ -3,9 +3,8 @@ using LogCluster.Core.Buffers;
 namespace LogCluster.Storage.Objects;
 
 /// <summary>
-/// A directory that stands in for a bucket: each key is the path of a file. All nodes must see the same directory. It must exist, because
-/// a volume that is not mounted would otherwise look like an empty bucket. Cancellation ends a call even if the file system
-/// hangs. Thread-safe.
+/// An object store backed by a directory that all nodes share; each key is a file path. The directory must exist, because an unmounted
+/// volume would otherwise look like an empty store. Calls can be cancelled even if the file system hangs. Thread-safe.
 /// </summary>
 public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
 {

@@ -1,14 +1,14 @@
 namespace LogCluster.Storage.Objects;
 
 /// <summary>
-/// A bucket: objects that are written once and as a whole, and are read in ranges. It is the seam where the simulator injects the faults
-/// of such a store. Every fault is an <see cref="IOException"/> whose message names no secret. A call may hang, so the caller limits its
-/// time by the token. A change that has failed or was cancelled may still take effect, even later. Thread-safe.
+/// A store of write-once objects with range reads. The simulator injects object store faults through this interface. Every failure is an
+/// <see cref="IOException"/> whose message contains no secrets. Calls may hang, so callers must set a timeout through the token. A failed
+/// or cancelled change may still take effect later. Thread-safe.
 /// </summary>
 public interface IObjectStore : IDisposable
 {
-    /// <summary>Completes when the object is durable, and the store has confirmed its content by a checksum.</summary>
-    /// <param name="content">Fills the buffer with the next bytes. It is called in order, and once for each byte.</param>
+    /// <summary>Uploads an object. Completes when it is durable and the store has verified its checksum.</summary>
+    /// <param name="content">Fills a buffer with the next bytes of the object. Each byte is requested once, in order.</param>
     Task PutAsync(string key, long lengthBytes, Func<Memory<byte>, ValueTask> content, CancellationToken cancellation);
 
     /// <summary>
@@ -18,19 +18,22 @@ public interface IObjectStore : IDisposable
     Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation);
 
     /// <summary>
-    /// The names directly below a prefix that is empty or ends with a slash, in any order. A directory ends with a slash.
+    /// Lists the names directly below a prefix, in any order. The prefix must be empty or end with a slash. Directory names end with a
+    /// slash.
     /// </summary>
     Task<List<string>> ListAsync(string prefix, CancellationToken cancellation);
 
-    /// <summary>Deletes an object. It is no error if there is none.</summary>
+    /// <summary>Deletes an object, if it exists.</summary>
     Task DeleteAsync(string key, CancellationToken cancellation);
 
-    /// <summary>Removes what unfinished puts of this key have left. No listing shows those parts, but they cost money.</summary>
+    /// <summary>Deletes the parts of this key's incomplete uploads. Listings do not show them, but they incur storage costs.</summary>
     Task AbortPutsAsync(string key, CancellationToken cancellation);
 }
 
-/// <summary>A bucket of S3, or of a store with the same API. A value that is null comes from the usual sources of AWS.</summary>
-/// <param name="Endpoint">The address of another store than Amazon's.</param>
+/// <summary>
+/// The address of a bucket in S3 or an S3-compatible store. Null values come from the standard AWS configuration sources.
+/// </summary>
+/// <param name="Endpoint">The URL of an S3-compatible store; null for Amazon S3.</param>
 public sealed record S3Address(string Bucket, Uri? Endpoint, string? Region, bool UsesPathStyle)
 {
     public string? AccessKeyId { get; init; }
@@ -39,6 +42,6 @@ public sealed record S3Address(string Bucket, Uri? Endpoint, string? Region, boo
 
     public string? SessionToken { get; init; }
 
-    /// <summary>Names no credentials.</summary>
+    /// <summary>Returns the bucket URL, without credentials.</summary>
     public override string ToString() => $"s3://{Bucket}";
 }

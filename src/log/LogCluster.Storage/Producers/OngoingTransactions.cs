@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// The transactions that hold back the last stable offset: open ones, and ended ones whose marker is not replicated yet (KIP-98). Under the
-/// log's lock.
+/// The transactions that hold back the last stable offset: open ones, and ended ones whose marker is not replicated yet (KIP-98). Requires
+/// the log's lock.
 /// </summary>
 internal sealed class OngoingTransactions
 {
@@ -17,7 +17,7 @@ internal sealed class OngoingTransactions
     /// <summary>The transactions that have ended, in the order of their markers.</summary>
     private readonly Queue<CompletedTransaction> _ended = new();
 
-    /// <summary>The lowest first offset of these transactions; null without any.</summary>
+    /// <summary>The lowest first offset of these transactions; null if there is none.</summary>
     public long? FirstUnstableOffset
     {
         get

@@ -7,7 +7,10 @@ namespace LogCluster.Storage.Producers;
 /// </summary>
 internal static class ProducerReplay
 {
-    /// <summary>Records below the log start offset count too: a transaction may have begun there, and the live table keeps it.</summary>
+    /// <summary>
+    /// Loads the newest usable snapshot and replays the log up to <c>endOffset</c>. Includes records below the log start offset, because an
+    /// open transaction may have started there.
+    /// </summary>
     /// <param name="isStartCompacted">Compaction has passed the log start offset, so every transaction that began below has ended.</param>
     public static void Rebuild(
         ProducerStateTable table,
@@ -33,7 +36,7 @@ internal static class ProducerReplay
                 state.TransactionFirstOffset = null;
             }
 
-            // None expires here: a log is opened before the metadata says how long producers stay.
+            // No producer expires here, because the log opens before the metadata provides the expiration setting.
             table.Restore(state);
         }
 
@@ -58,7 +61,7 @@ internal static class ProducerReplay
     }
 
     /// <summary>
-    /// Whether the producer has a batch in this range of offsets, or damage may hide one. Usually the first batch answers that.
+    /// Returns whether the producer has a batch in an offset range, or corruption may hide one. The scan usually stops at the first batch.
     /// </summary>
     private static bool MayHaveBatch(List<LogSegment> segments, long producerId, long from, long endOffset)
     {
@@ -107,20 +110,20 @@ internal static class ProducerReplay
 }
 
 /// <summary>
-/// Finds a producer's batches that a snapshot does not contain: Kafka's format has only the last one, but a producer may retry any of its
-/// last five (KIP-98). Reads the log backwards from the oldest known batch, but only before it would refuse a batch, so that a start costs
-/// nothing. Under the log's lock.
+/// Recovers a producer's recent batches for duplicate detection. Kafka's snapshot format stores only the last batch, but a producer may
+/// retry any of its last five (KIP-98). The log is scanned backwards only when a batch would be rejected, so startup is not slowed.
+/// Requires the log's lock.
 /// </summary>
 internal static class ProducerHistory
 {
-    /// <summary>The size of one step backwards.</summary>
+    /// <summary>The number of bytes scanned per backward step.</summary>
     private static int WindowBytes => Knob.Of(1 << 20);
 
-    /// <summary>Limits the search, as appends wait meanwhile. Batches in flight are close to each other.</summary>
+    /// <summary>The scan limit, because appends are blocked meanwhile. A producer's in-flight batches are close together.</summary>
     private const int SearchedBytesMax = 64 << 20;
 
     /// <summary>
-    /// Searches for more batches of the producer whose batch was just refused. True if there are any: the refused batch may be a retry of
+    /// Searches for more batches of the producer whose batch was just rejected. True if there are any: the rejected batch may be a retry of
     /// one.
     /// </summary>
     public static bool TryFindEarlierBatches(ProducerStateTable producers, LogSegment[] segments, ReadOnlySpan<byte> refused)
@@ -136,7 +139,9 @@ internal static class ProducerHistory
         return earlier.Count > 0;
     }
 
-    /// <summary>Oldest first; together with the known batches at most <see cref="ProducerState.BatchesMax"/>.</summary>
+    /// <summary>
+    /// Finds a producer's earlier batches, oldest first, up to a total of <see cref="ProducerState.BatchesMax"/> with the known batches.
+    /// </summary>
     private static List<ProducerBatch> FindEarlier(LogSegment[] segments, ProducerState state)
     {
         var found = new List<ProducerBatch>();

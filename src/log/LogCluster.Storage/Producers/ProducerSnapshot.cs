@@ -10,8 +10,8 @@ namespace LogCluster.Storage.Producers;
 public static class ProducerSnapshot
 {
     /// <summary>
-    /// The format has one time for a producer, from which it expires after a start. That is the timestamp of its last batch, as in Kafka.
-    /// But if the batch was older than this when it arrived, it is the time of arrival.
+    /// The batch age on arrival above which a snapshot stores the arrival time. Otherwise it stores the last batch's timestamp, as Kafka
+    /// does. The format has one time per producer, which determines its expiry after a restart.
     /// </summary>
     public const int TimestampAgeMsMax = 60_000;
 

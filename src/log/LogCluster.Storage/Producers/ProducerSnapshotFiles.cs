@@ -3,8 +3,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// The snapshots of one log's <see cref="ProducerStateTable"/>: one at the start of each segment, and the newest. They only save time:
-/// without a damaged snapshot, more of the log is read. Under the log's lock.
+/// Manages the snapshot files of a log's <see cref="ProducerStateTable"/>: one at each segment's base offset, plus the newest. They speed
+/// up loading; if one is corrupt, more of the log is replayed. Requires the log's lock.
 /// </summary>
 internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnumerable<long> offsets)
 {
@@ -51,7 +51,9 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
         _offsets.Add(offset);
     }
 
-    /// <summary>The newest valid snapshot between these offsets, both included; without one, no producers at the lower offset.</summary>
+    /// <summary>
+    /// Loads the newest valid snapshot in an inclusive offset range. If there is none, returns an empty state at <c>offsetMin</c>.
+    /// </summary>
     public (long Offset, List<ProducerState> Producers) Load(long offsetMin, long offsetMax)
     {
         foreach (var offset in _offsets.Reverse().Where(offset => offset <= offsetMax && offset >= offsetMin).ToList())

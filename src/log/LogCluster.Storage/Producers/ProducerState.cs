@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Producers;
 
 /// <summary>
-/// What a log knows about one producer id: its epoch, its open transaction, and its last five batches, as many as a producer may have in
-/// flight (KIP-98). Instances that the table returns never change; the table replaces them.
+/// The state of one producer id in a log: its epoch, its open transaction, and its last five batches, the most that can be in flight
+/// (KIP-98). Instances that the table returns never change; the table replaces them.
 /// </summary>
 public sealed class ProducerState
 {
@@ -40,10 +40,10 @@ public sealed class ProducerState
     /// <summary>True when the log may have more of the last five batches, as a snapshot contains only one.</summary>
     public bool HasUnknownBatches { get; private set; }
 
-    /// <summary>First offset of the open transaction; null without one.</summary>
+    /// <summary>First offset of the open transaction; null if there is none.</summary>
     public long? TransactionFirstOffset { get; internal set; }
 
-    /// <summary>How many markers this table has seen of the producer. It starts at 0 whenever the log is opened.</summary>
+    /// <summary>The number of this producer's transaction markers applied since the log was opened.</summary>
     public int EndedTransactionCount { get; private set; }
 
     public int BatchCount { get; private set; }
@@ -55,7 +55,7 @@ public sealed class ProducerState
 
     public long LastOffset => LastBatch?.LastOffset ?? -1;
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>The producer's most recent batches, oldest first.</summary>
     public IEnumerable<ProducerBatch> Batches
     {
         get
@@ -71,7 +71,9 @@ public sealed class ProducerState
 
     internal ProducerState Clone() => (ProducerState)MemberwiseClone();
 
-    /// <summary>The known batch with the same epoch and sequences.</summary>
+    /// <summary>
+    /// Returns the recent batch with the same producer epoch and sequence range, or null if this batch is not a duplicate.
+    /// </summary>
     public ProducerBatch? FindDuplicate(in RecordBatchHeader batch)
     {
         if (batch.ProducerEpoch != Epoch)
@@ -99,7 +101,7 @@ public sealed class ProducerState
         LastTimestampMs = batch.TimestampMs;
     }
 
-    /// <summary>A marker ends the transaction. With a higher epoch, sequences also start again at 0 (KIP-890).</summary>
+    /// <summary>Applies a transaction marker. With a higher producer epoch, sequences restart at 0 (KIP-890).</summary>
     internal void EndTransaction(short epoch, int coordinatorEpoch, long timestampMs)
     {
         SetEpoch(epoch);
@@ -118,7 +120,7 @@ public sealed class ProducerState
         HasUnknownBatches = false;
     }
 
-    /// <summary>A copy that also has these earlier batches, oldest first. They are all that exist, or as many as fit.</summary>
+    /// <summary>Returns a copy with these earlier batches prepended, oldest first, and marks its batch history as complete.</summary>
     internal ProducerState WithEarlier(IReadOnlyList<ProducerBatch> earlier)
     {
         var copy = Clone();

@@ -5,7 +5,7 @@ namespace LogCluster.Storage.Producers;
 /// <summary>
 /// The producers that appended to one log (KIP-98). Decides whether a batch is new, a duplicate or out of order, and tracks open
 /// transactions. <see cref="Stage"/> checks the batches of one append without changing the table. Then <see cref="Commit"/> applies all of
-/// them, or <see cref="Discard"/> none. Under the log's lock.
+/// them, or <see cref="Discard"/> none. Requires the log's lock.
 /// </summary>
 internal sealed class ProducerStateTable
 {
@@ -115,7 +115,7 @@ internal sealed class ProducerStateTable
     }
 
     /// <summary>
-    /// Ended transactions below the offset no longer count for <see cref="FirstUnstableOffset"/>. False if there are none.
+    /// Removes the transactions that ended below the offset from <see cref="FirstUnstableOffset"/>. Returns false if there are none.
     /// </summary>
     public bool RemoveTransactionsEndedBelow(long offset) => _transactions?.RemoveEndedBelow(offset) == true;
 
@@ -148,7 +148,7 @@ internal sealed class ProducerStateTable
     }
 }
 
-/// <summary>What to do with a batch: append it, refuse it, or respond with the offsets of the original.</summary>
+/// <summary>The result of a producer state check: append the batch, reject it, or return the original offsets of a duplicate.</summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ProducerCheck(ErrorCode Error, ProducerBatch? DuplicateOf)
 {

@@ -3,13 +3,13 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// What the batches on both sides of a batch say of its base offset and leader epoch, which no checksum covers. Batches do not overlap, and
-/// epochs do not go back.
+/// Validates a batch's base offset and leader epoch, which no checksum covers, against the adjacent batches. Offsets must not overlap, and
+/// epochs must not decrease.
 /// </summary>
 /// <param name="PreviousEnd">The offset after the batch before it, or the base offset of the segment.</param>
-/// <param name="PreviousEpoch">Null if unknown.</param>
+/// <param name="PreviousEpoch">The leader epoch of the previous batch; null if unknown.</param>
 /// <param name="NextOffset">Where the next batch or segment starts; <see cref="long.MaxValue"/> if unknown.</param>
-/// <param name="NextEpoch">Null if unknown.</param>
+/// <param name="NextEpoch">The leader epoch of the next batch; null if unknown.</param>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct BatchNeighbours(long PreviousEnd, LeaderEpoch? PreviousEpoch, long NextOffset, LeaderEpoch? NextEpoch)
 {
@@ -20,9 +20,9 @@ internal readonly record struct BatchNeighbours(long PreviousEnd, LeaderEpoch? P
     public bool HavePlaceFor(in RecordBatchHeader batch) =>
         batch.BaseOffset == PreviousEnd || (batch.BaseOffset > PreviousEnd && batch.NextOffset <= NextOffset);
 
-    /// <param name="epoch">That of the batch.</param>
+    /// <param name="epoch">The leader epoch in the batch header.</param>
     /// <param name="known">
-    /// That of its offset in the epoch history. If they differ, the disk has changed one of them: the other one fits the neighbours.
+    /// The epoch of the batch's offset in the epoch history. If the two differ, one is corrupt, and the adjacent batches decide which.
     /// </param>
     public bool Allow(LeaderEpoch epoch, LeaderEpoch known)
     {

@@ -1,12 +1,12 @@
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Reads the whole batches of a file one by one, in large steps: for recovery, replay and reading records. Ends like
-/// <see cref="BatchWalker"/>, which reads headers only. Not thread-safe; disposing returns the buffer.
+/// Reads a file's whole batches sequentially through a large buffer, for recovery, replay and record access. It stops under the same
+/// conditions as <see cref="BatchWalker"/>, which reads only headers. Not thread-safe; disposing returns the buffer.
 /// </summary>
 public sealed class BatchReader(IDiskFile file, int position, int endPosition) : IDisposable
 {
-    /// <summary>Large enough that a system call costs little compared to the checksums.</summary>
+    /// <summary>The read size, large enough that system calls cost little compared to checksum verification.</summary>
     private static int StepBytes => Knob.Of(256 << 10, min: RecordBatchLayout.HeaderSizeBytes);
 
     private byte[] _buffer = [];
@@ -16,7 +16,7 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
 
     public RecordBatchHeader Header { get; private set; }
 
-    /// <summary>Valid until the next move.</summary>
+    /// <summary>The bytes of the current batch, valid until the next <c>MoveNext</c>.</summary>
     public ReadOnlyMemory<byte> Batch => _batch;
 
     public RecordBatchView View
@@ -57,7 +57,9 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
         return true;
     }
 
-    /// <summary>The header of the next batch, without a move; null at the end and before damage. <see cref="Batch"/> stays valid.</summary>
+    /// <summary>
+    /// Returns the next batch header without advancing; null at the end or if it is corrupt. <see cref="Batch"/> remains valid.
+    /// </summary>
     public RecordBatchHeader? PeekNext()
     {
         if (NextPosition >= endPosition)
@@ -145,7 +147,7 @@ internal ref struct BatchWalker(IDiskFile file, int position, int endPosition, S
         return true;
     }
 
-    /// <summary>The header of the next batch, without a move; null at the end and before damage.</summary>
+    /// <summary>Returns the next batch header without advancing; null at the end or if it is corrupt.</summary>
     public RecordBatchHeader? PeekNext() =>
         NextPosition < endPosition && RecordBatchHeader.TryRead(Peek(), out var next) == BatchReadStatus.Complete ? next : null;
 

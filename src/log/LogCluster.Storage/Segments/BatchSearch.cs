@@ -1,12 +1,15 @@
 namespace LogCluster.Storage.Segments;
 
-/// <summary>Finds sound batches behind damage. It looks at every position, as the length of the damaged batch may be wrong.</summary>
+/// <summary>
+/// Finds valid batches after corrupt data. It tests every byte position, because the corrupt batch's length may be wrong.
+/// </summary>
 public static class BatchSearch
 {
     private static int StepBytes => Knob.Of(1 << 20, min: RecordBatchLayout.HeaderSizeBytes);
 
     /// <summary>
-    /// The position of the first sound batch from <paramref name="position"/> on whose offsets lie within a range; -1 without one.
+    /// Returns the position of the first valid batch at or after <paramref name="position"/> whose offsets are in the given range; -1 if
+    /// there is none.
     /// </summary>
     public static int Find(IDiskFile file, int position, int fileBytes, long baseOffsetMin, long endOffset)
     {

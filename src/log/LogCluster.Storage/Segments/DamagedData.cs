@@ -1,16 +1,16 @@
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Keeps a copy of data that a recovery truncates. After a crash only the end of a log is torn, and no sound batch follows: nothing is
-/// kept. Sound batches after a damaged one mean that the disk or a person damaged the log, and they may exist nowhere else. They stay in
-/// the partition's directory as <c>OFFSET.log.damaged</c>, which neither this node nor Kafka reads.
+/// Preserves data that recovery truncates. A torn write from a crash has no valid batch after it, and is discarded. Valid batches after a
+/// corrupt one indicate a disk or operator error, and may be the only copy. They are saved in the partition directory as
+/// <c>OFFSET.log.damaged</c>, which neither this node nor Kafka reads.
 /// </summary>
 internal sealed class DamagedData(IDisk disk, string directory)
 {
     internal const string Suffix = ".damaged";
 
     /// <summary>
-    /// Copies the file from <paramref name="position"/> on if a sound batch follows; returns the name of the copy, or null for a torn end.
+    /// Copies the file from <paramref name="position"/> on if a valid batch follows; returns the name of the copy, or null for a torn end.
     /// Throws when the copy cannot be written; the caller must then not truncate.
     /// </summary>
     /// <param name="nextOffset">The base offset that the next batch should have.</param>
@@ -33,7 +33,7 @@ internal sealed class DamagedData(IDisk disk, string directory)
 
     private string PathOf(long offset) => new SegmentFile(directory, offset, SegmentFile.Log + Suffix).Path;
 
-    /// <summary>Whether a sound batch follows the damage at this position.</summary>
+    /// <summary>Whether a valid batch follows the damage at this position.</summary>
     public static bool HasSoundBatch(LogSegment segment, int position, int fileBytes, long nextOffset) =>
         BatchSearch.Find(segment.File, position, fileBytes, nextOffset, segment.BaseOffset + int.MaxValue + 1L) >= 0;
 }

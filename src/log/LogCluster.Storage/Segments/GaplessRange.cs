@@ -3,13 +3,13 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// The offsets of a log within which each segment is known to have begun where the one before it ended, kept in <c>gapless-range</c>.
+/// The offset range in which a log's segments are known to be contiguous, stored in the <c>gapless-range</c> file.
 /// <para>
-/// LogCluster always rolls at the log end offset, so a gap between two of its segments means that records are lost. Kafka rolls at the next
-/// batch, and so leaves gaps when it copies a log that was ever compacted. None of its files says so. A gap is therefore damage only inside
-/// this range. Kafka ignores the file, and the segments that it adds lie above the range. Without the file the range is empty.
+/// LogCluster always rolls at the log end offset, so a gap between its segments means data loss. Kafka rolls at the next batch, and so
+/// leaves unrecorded gaps when it replicates a log that was ever compacted. A gap therefore counts as corruption only inside this range.
+/// Kafka ignores the file, and its new segments lie above the range. Without the file, the range is empty.
 /// </para>
-/// Changed under the log's lock; <see cref="Contains"/> is thread-safe.
+/// Changes require the log's lock; <see cref="Contains"/> is thread-safe.
 /// </summary>
 public sealed class GaplessRange
 {
@@ -20,7 +20,7 @@ public sealed class GaplessRange
     private volatile Bounds _bounds = new(0, 0);
     private Bounds _stored;
 
-    /// <param name="mayExist">False spares the read. A log that has never rolled has no file.</param>
+    /// <param name="mayExist">False skips reading the file, which a log that has never rolled does not have.</param>
     public GaplessRange(IDisk disk, string directory, bool mayExist = true)
     {
         (_disk, _path) = (disk, Path.Combine(directory, FileName));
@@ -37,12 +37,15 @@ public sealed class GaplessRange
     /// <summary>Whether the segment with this base offset began where the one before it ended.</summary>
     public bool Contains(long baseOffset) => _bounds is var (from, to) && from < baseOffset && baseOffset <= to;
 
-    /// <summary>Notes that a segment ends where the next one begins. The range starts over unless it reaches that segment.</summary>
+    /// <summary>
+    /// Records that a segment ends exactly where the next begins. Starts a new range if the current one does not reach that segment.
+    /// </summary>
     internal void Extend(long baseOffset, long nextBaseOffset) =>
         _bounds = new(Contains(baseOffset) ? _bounds.From : baseOffset, nextBaseOffset);
 
     /// <summary>
-    /// Adds offsets whose segments were read and found without a gap, whichever binary wrote them. Of two separate ranges the later stays.
+    /// Adds an offset range that a scan found gapless, whether Kafka or LogCluster wrote it. If the ranges are disjoint, retains the later
+    /// one.
     /// </summary>
     internal void Adopt(long from, long to)
     {

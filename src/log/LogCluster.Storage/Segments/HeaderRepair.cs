@@ -5,12 +5,12 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Corrects base offsets and leader epochs that a disk has changed. No checksum covers these two fields, so the records are still sound,
-/// and the batches on both sides show the right value: where exactly this batch fits between them, its offset is certain.
+/// Repairs corrupt base offsets and leader epochs from the adjacent batches. No checksum covers these fields, so the records are still
+/// valid. If a batch exactly fills the gap between its neighbours, its offset is certain.
 /// </summary>
 public static class HeaderRepair
 {
-    /// <summary>The changes that a segment file needs; none for one that is only compacted or torn.</summary>
+    /// <summary>Finds the header corrections that a segment file needs. Compaction gaps and torn writes need none.</summary>
     /// <param name="endOffset">Where the next segment starts; null for the last one.</param>
     /// <param name="epochs">The epoch history of the log, as far as it is known.</param>
     public static IReadOnlyList<HeaderChange> Find(
@@ -45,7 +45,7 @@ public static class HeaderRepair
         return changes;
     }
 
-    /// <summary>False if <see cref="Find"/> would certainly leave this batch as it is.</summary>
+    /// <summary>A quick check that returns false if <see cref="Find"/> would certainly not correct this batch.</summary>
     internal static bool MayChange(in RecordBatchHeader batch, in BatchNeighbours neighbours) =>
         (batch.BaseOffset != neighbours.PreviousEnd && neighbours.PreviousEnd + batch.LastOffsetDelta + 1 == neighbours.NextOffset)
         || batch.LeaderEpoch < neighbours.PreviousEpoch
@@ -83,8 +83,6 @@ public static class HeaderRepair
     }
 }
 
-/// <summary>
-/// A batch whose header has to change: its position in the file, and the offset and the epoch that it has and should have.
-/// </summary>
+/// <summary>A batch header correction: the file position, and the found and correct values of the base offset and leader epoch.</summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct HeaderChange(int Position, long FoundOffset, long Offset, LeaderEpoch FoundEpoch, LeaderEpoch Epoch);

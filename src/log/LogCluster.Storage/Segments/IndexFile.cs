@@ -14,20 +14,22 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     private IDiskFile? _file;
     private List<IDiskFile>? _replaced;
 
-    /// <summary>A search by time needs the last entry of every segment, and must not open all their files each time.</summary>
+    /// <summary>
+    /// The cached last entry. A timestamp lookup needs it for every segment, and must not open all their files each time.
+    /// </summary>
     private volatile StoredEntry? _last;
 
     public string Path => name.Path;
 
-    /// <summary>Follows from the file's length at first use; 0 for a missing file.</summary>
+    /// <summary>The number of entries, calculated from the file length on first use; 0 for a missing file.</summary>
     public int Count => Volatile.Read(ref _count) is var count and >= 0 ? count : LoadCount();
 
-    /// <summary>The segment should roll at this many entries. Under the log's lock.</summary>
+    /// <summary>The entry count at which the segment should roll. Requires the log's lock.</summary>
     public int CountMax { get; set; } = countMax;
 
     public bool IsFull(int spare) => Count >= CountMax - spare;
 
-    /// <summary>Starts without entries, in memory. Sealing replaces the file.</summary>
+    /// <summary>Resets the index to empty in memory. Sealing then replaces the file.</summary>
     public void StartEmpty()
     {
         (_entries, _storedBytes, _last) = ([], -1, null);
@@ -142,7 +144,8 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
     }
 
     /// <summary>
-    /// Appends the new entries; false if the file must be replaced. To replace thousands of files would cost a clean stop seconds.
+    /// Appends the new entries to the file; false if it must be replaced instead. Replacing thousands of files would add seconds to a clean
+    /// shutdown.
     /// </summary>
     private bool TryExtendFile(ReadOnlySpan<byte> entries)
     {

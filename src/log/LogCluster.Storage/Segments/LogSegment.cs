@@ -12,13 +12,14 @@ internal sealed class LogSegment
     private const int Retired = int.MinValue;
 
     /// <summary>
-    /// Whole pages, so that no append changes a page that is being written. A thousand logs leave at most 64 MB to their flush.
+    /// The write-back granularity. It is whole pages, so that no append modifies a page in flight. A thousand logs leave at most 64 MB for
+    /// the next flush.
     /// </summary>
     private static int WriteBackStepBytes => Knob.Of(64 << 10);
 
     /// <summary>
-    /// Acknowledgements wait while the write-back starts. Older bytes, from before the topic had flush.policy=group, are left to the next
-    /// flush.
+    /// The size limit of one write-back, because starting it delays acknowledgements. Older bytes, from before the topic had
+    /// <c>flush.policy=group</c>, wait for the next flush.
     /// </summary>
     private static int WriteBackBytesMax => Knob.Of(16 << 20);
 
@@ -35,15 +36,14 @@ internal sealed class LogSegment
     private long? _firstTimestampMs;
 
     /// <summary>
-    /// A range that was checked since the log was opened: the first position in the upper half, the end in the lower one, so that both
-    /// change at once.
+    /// A byte range verified since the log was opened. The high 32 bits are its start and the low 32 bits its end, for atomic updates.
     /// </summary>
     private long _checked;
 
-    /// <summary>The position from which on this process wrote everything, or checked it in recovery.</summary>
+    /// <summary>The position after which this process has written all bytes, or verified them during recovery.</summary>
     private int _writtenFrom;
 
-    /// <param name="suffix">Of the names of its files, while they are not part of the log yet.</param>
+    /// <param name="suffix">The file name suffix of a segment that is not yet part of the log.</param>
     public LogSegment(
         IDisk disk,
         string directory,
@@ -87,13 +87,15 @@ internal sealed class LogSegment
 
     public long BaseOffset { get; }
 
-    /// <summary>Bytes of whole batches. Readers take the size of the active segment from their view instead.</summary>
+    /// <summary>The size of the complete batches. Readers get the active segment's size from their log view instead.</summary>
     public int SizeBytes { get; private set; }
 
-    /// <summary>Wall clock. It stands in for the timestamp of the first batch, if that has none.</summary>
+    /// <summary>The wall clock creation time, used if the first batch has no timestamp.</summary>
     public long CreatedMs { get; init; }
 
-    /// <summary>Wall clock; after a start, the time of the file. It stands in for the largest timestamp, if no batch has one.</summary>
+    /// <summary>
+    /// The wall clock time of the last append, or the file's modification time after a restart. Used if no batch has a timestamp.
+    /// </summary>
     public long LastAppendMs { get; set; }
 
     public OffsetIndex Offsets { get; }
@@ -106,7 +108,7 @@ internal sealed class LogSegment
 
     public bool IsLeased => (Volatile.Read(ref _leases) & ~Retired) != 0;
 
-    /// <summary>It has left its log. Its files stay on the disk for as long as somebody holds a lease.</summary>
+    /// <summary>True if the segment was removed from its log. Its files remain on disk until all leases are released.</summary>
     public bool IsRetired => (Volatile.Read(ref _leases) & Retired) != 0;
 
     public IDiskFile File
@@ -167,8 +169,8 @@ internal sealed class LogSegment
     private int ConfirmedPosition((long Offset, int Position) entry) => Confirms(entry) ? entry.Position : 0;
 
     /// <summary>
-    /// The index has no checksum, so an entry counts only if the batches at its position lead to exactly its offset. Kafka may have one
-    /// entry for several batches.
+    /// Verifies an offset index entry, which has no checksum: the batches at its position must lead to exactly its offset. Kafka may write
+    /// one entry for several batches.
     /// </summary>
     public bool Confirms((long Offset, int Position) entry)
     {
@@ -221,7 +223,7 @@ internal sealed class LogSegment
     }
 
     /// <summary>
-    /// Notes a range that was checked. It extends the known range, or replaces it if they do not touch: most readers go forward.
+    /// Records a verified byte range. It extends the known range, or replaces a disjoint one, because most readers are sequential.
     /// </summary>
     public void OnChecked(int from, int to)
     {
@@ -233,17 +235,17 @@ internal sealed class LogSegment
         Interlocked.CompareExchange(ref _checked, ((long)from << 32) | (uint)to, known);
     }
 
-    /// <summary>Recovery has checked the whole segment.</summary>
+    /// <summary>Marks the whole segment as verified by recovery.</summary>
     public void OnRecovered() => _writtenFrom = 0;
 
-    /// <summary>Notes damage, so that every later read is checked.</summary>
+    /// <summary>Clears the verified ranges after corruption was found, so that later reads are checked again.</summary>
     public void OnDamaged()
     {
         Volatile.Write(ref _writtenFrom, int.MaxValue);
         Volatile.Write(ref _checked, 0);
     }
 
-    /// <summary>Applies to later appends. A log is opened before its topic's settings are known.</summary>
+    /// <summary>Sets the index settings for later appends. A log is opened before its topic's settings are known.</summary>
     public void Configure(IndexSettings indexes)
     {
         _indexIntervalBytes = indexes.IntervalBytes;
@@ -287,7 +289,7 @@ internal sealed class LogSegment
         }
     }
 
-    /// <summary>Adds the batches that were just written.</summary>
+    /// <summary>Adds newly written batches to the indexes and the segment size.</summary>
     public void AddToIndexes(ReadOnlySpan<byte> batches)
     {
         var walker = new RecordBatchEnumerator(batches);
@@ -295,7 +297,7 @@ internal sealed class LogSegment
             AddToIndexes(walker.Current.Header);
     }
 
-    /// <summary>Adds the next batch of the file.</summary>
+    /// <summary>Adds the file's next batch to the indexes and the segment size.</summary>
     public void AddToIndexes(in RecordBatchHeader batch)
     {
         if (batch.MaxTimestampMs > LargestTimestamp.TimestampMs)
@@ -394,7 +396,7 @@ internal sealed class LogSegment
     }
 
     /// <summary>
-    /// Refuses new leases and closes the files after the last one. Until then they stay open, so the caller can rename or unlink them.
+    /// Rejects new leases and closes the files after the last one. Until then they stay open, so the caller can rename or unlink them.
     /// False when there are readers.
     /// </summary>
     public bool Retire()
@@ -406,7 +408,7 @@ internal sealed class LogSegment
         return others == 0;
     }
 
-    /// <summary>Opens the files that readers may still need, before their names are removed. A missing file is no obstacle.</summary>
+    /// <summary>Opens the files that readers may still need, before they are renamed or deleted. A missing file is not an error.</summary>
     public void KeepOpen()
     {
         _losesNames = true;
@@ -423,7 +425,7 @@ internal sealed class LogSegment
         }
     }
 
-    /// <summary>Unlinks the files under the names that the deletion of the segment gave them. Needs no lock.</summary>
+    /// <summary>Unlinks the segment's <c>.deleted</c> files. Requires no lock.</summary>
     public void UnlinkDeletedFiles()
     {
         foreach (var extension in SegmentFile.Extensions)
@@ -453,7 +455,7 @@ internal sealed class LogSegment
     }
 }
 
-/// <summary>A write to a segment failed, and its remains could not be truncated: nothing may be appended any more.</summary>
+/// <summary>Thrown when a segment write failed and the partial data could not be truncated. No further appends are allowed.</summary>
 public sealed class SegmentDamagedException(string path, IOException fault)
     : IOException($"{path} may end with an incomplete write", fault);
 

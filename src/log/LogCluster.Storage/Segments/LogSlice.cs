@@ -15,7 +15,7 @@ public sealed class LogSlice : IByteRegion
     private LogSegment? _leased;
     private IDisposable? _pin;
 
-    /// <summary>Takes over the caller's lease of the segment.</summary>
+    /// <summary>Creates a slice of a segment file, and takes ownership of the caller's segment lease.</summary>
     internal LogSlice(LogSegment leased, int position, int length)
     {
         _leased = leased;
@@ -24,7 +24,7 @@ public sealed class LogSlice : IByteRegion
         Length = length;
     }
 
-    /// <summary>Batches that were downloaded. Takes over the pin, which keeps their memory valid.</summary>
+    /// <summary>Creates a slice of downloaded batches, and takes ownership of the pin that keeps their memory valid.</summary>
     public LogSlice(ReadOnlyMemory<byte> batches, IDisposable pin) => (_memory, _pin, Length) = (batches, pin, batches.Length);
 
     public bool IsInMemory => _file is null;
@@ -36,7 +36,7 @@ public sealed class LogSlice : IByteRegion
 
     internal int Position => (int)_position;
 
-    /// <summary>Leaves the batches from this length on out, before the slice is read.</summary>
+    /// <summary>Reduces the slice to this length. Call it before the slice is read.</summary>
     internal void Shorten(int length) => Length = length;
 
     public void CopyTo(int offset, Span<byte> destination)

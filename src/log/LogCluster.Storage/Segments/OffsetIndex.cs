@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Tells where to start searching for an offset. Entries lie <c>index.interval.bytes</c> apart. Each has the last offset of a batch,
-/// relative to the segment's base offset, and its position. Results are hints: the caller checks that a batch starts there.
+/// A sparse index from offsets to file positions, with entries <c>index.interval.bytes</c> apart. Each entry contains a batch's last
+/// offset, relative to the segment's base offset, and its position. Results are hints: the caller verifies that a batch starts there.
 /// </summary>
 internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset, int bytesMax) : IDisposable
 {

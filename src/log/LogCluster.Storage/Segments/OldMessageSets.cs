@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Finds message sets of magic 0 and 1 in logs that Kafka has written. Its compaction keeps them while their keys do not change, and this
-/// program cannot read them. They are sound records, so a node must neither report them as damaged nor truncate or replace them.
+/// Detects legacy message sets (magic 0 and 1) in logs from Kafka, whose compaction retains them until their keys are overwritten.
+/// LogCluster cannot read them. They are valid records, so a node must not report them as corrupt, truncate them or replace them.
 /// </summary>
 public static class OldMessageSets
 {
@@ -15,7 +15,8 @@ public static class OldMessageSets
     private const uint Polynomial = 0xEDB88320;
 
     /// <summary>
-    /// The name of the file at the start of the log if it begins with an old message set; otherwise null. Newer batches come later.
+    /// Returns the name of the first non-empty segment if it starts with a legacy message set; otherwise null. Legacy messages precede
+    /// newer batches.
     /// </summary>
     /// <param name="names">The files of the partition, in order.</param>
     public static string? Find(IDisk disk, string directory, IEnumerable<string> names)
@@ -35,7 +36,7 @@ public static class OldMessageSets
             }
             catch (IOException)
             {
-                // A read of its records reports that.
+                // The error is reported when the records are read.
                 return null;
             }
         }
@@ -44,8 +45,7 @@ public static class OldMessageSets
     }
 
     /// <summary>
-    /// True if a message set of an old format begins at this position. False also for a newer batch whose magic a disk has changed: then
-    /// the checksum of the old formats is wrong.
+    /// Returns whether a legacy message set starts at this position. The legacy checksum excludes newer batches with a corrupt magic byte.
     /// </summary>
     public static bool IsAt(IDiskFile file, long position)
     {
@@ -63,7 +63,7 @@ public static class OldMessageSets
             && Checksum(message) == BinaryPrimitives.ReadUInt32BigEndian(start[ChecksumAt..]);
     }
 
-    /// <summary>Slow, but hardly ever needed.</summary>
+    /// <summary>Computes a CRC-32 bit by bit, which is slow but rarely needed.</summary>
     private static uint Checksum(ReadOnlySpan<byte> message)
     {
         var rest = uint.MaxValue;

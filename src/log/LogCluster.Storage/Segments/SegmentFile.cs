@@ -23,17 +23,17 @@ public readonly record struct SegmentFile(string Directory, long Offset, string 
     public const string Cleaned = ".cleaned";
 
     /// <summary>
-    /// <see cref="Cleaned"/> with the time at which a run began. Another run on the same offsets may still write, or delete, its own files:
-    /// one on a former log of the partition, for example.
+    /// Returns the <see cref="Cleaned"/> suffix with a run's start time. This avoids collisions with another run on the same offsets, such
+    /// as one on the partition's previous log.
     /// </summary>
     public static string CleanedAt(long wallClockMs) => $".{wallClockMs}{Cleaned}";
 
-    /// <summary>Suffix of a complete file that replaces others; after a crash the next start completes the replacement.</summary>
+    /// <summary>Suffix of a complete file that replaces others; after a crash the next startup completes the replacement.</summary>
     public const string Swap = ".swap";
 
     public const int OffsetDigits = 20;
 
-    /// <summary>All files of a segment, its log first.</summary>
+    /// <summary>The extensions of a segment's files, starting with the log file.</summary>
     public static readonly IReadOnlyList<string> Extensions = [Log, OffsetIndex, TimeIndex, TransactionIndex];
 
     public string Path => $"{Directory}/{Offset:D20}{Extension}";

@@ -4,24 +4,24 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Recovery's pass over a segment file, which ends before the first batch that is torn, damaged or out of order. It reads a sound file
-/// once. Only a batch that does not fit makes it look for changed headers (<see cref="HeaderRepair"/>). Used once, by one thread.
+/// Scans a segment file during recovery, up to the first torn, corrupt or out-of-order batch. A valid file is read once; only an
+/// inconsistent batch triggers <see cref="HeaderRepair"/>. Single use, and not thread-safe.
 /// </summary>
 /// <param name="nextBase">Where the next segment starts; <see cref="long.MaxValue"/> for the last one.</param>
-/// <param name="provenOffset">The checkpoints say that the log had all offsets below this one.</param>
+/// <param name="provenOffset">The offset that the log is known to have reached, according to the checkpoints.</param>
 internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBase, long provenOffset, bool checksCrc)
 {
     private int _position;
     private LeaderEpoch? _epoch;
     private bool _hasGap;
 
-    /// <summary>The offset after the last sound batch.</summary>
+    /// <summary>The offset after the last valid batch.</summary>
     public long EndOffset { get; private set; } = segment.BaseOffset;
 
     public int HeadersCorrected { get; private set; }
 
     /// <param name="epochs">The epoch history of the log, as far as it is known.</param>
-    /// <param name="use">Gets the reader at each sound batch.</param>
+    /// <param name="use">Called with the reader positioned at each valid batch.</param>
     public void Run(IReadOnlyList<EpochStart> epochs, Action<BatchReader> use)
     {
         if (TryReadToEnd(use, areHeadersCorrected: false))
@@ -32,7 +32,7 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
         TryReadToEnd(use, areHeadersCorrected: true);
     }
 
-    /// <summary>Reads the remaining batches. False if it stops before a whole batch.</summary>
+    /// <summary>Reads the remaining batches. Returns false if it stops at a complete batch that fails validation.</summary>
     private bool TryReadToEnd(Action<BatchReader> use, bool areHeadersCorrected)
     {
         using var reader = new BatchReader(segment.File, _position, fileBytes);
@@ -63,8 +63,8 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
         );
 
     /// <summary>
-    /// Compaction leaves a gap before a batch, and so does a disk that changes its offset. The next batch or segment can tell; null without
-    /// one.
+    /// Returns whether the next batch or segment confirms that an offset gap comes from compaction rather than corruption. Null if neither
+    /// exists.
     /// </summary>
     private bool? IsConfirmed(BatchReader reader)
     {
@@ -76,9 +76,9 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
     }
 
     /// <summary>
-    /// Whether the first gap of a segment, before the last batch of the log, comes from compaction. A checkpoint that has the end of the
-    /// batch proves it. Otherwise a disk may have changed the offset, but then by a single bit: more damage would reach the bytes that the
-    /// checksum covers.
+    /// Returns whether a segment's first offset gap, just before the log's last batch, comes from compaction. A checkpoint that covers the
+    /// batch proves it. Otherwise only a single-bit difference counts as corruption, because wider damage would also affect the checksummed
+    /// bytes.
     /// </summary>
     private bool IsLastOffsetSound(in RecordBatchHeader last) =>
         last.NextOffset <= provenOffset || !BitOperations.IsPow2(last.BaseOffset ^ EndOffset);

@@ -10,8 +10,7 @@ namespace LogCluster.Storage.Segments;
 internal static class SegmentTruncation
 {
     /// <summary>
-    /// The position from which on the segment must be truncated to remove everything at or above <paramref name="offset"/>, and the next
-    /// offset then.
+    /// Returns the file position and the new end offset for a truncation that removes all records at or above <paramref name="offset"/>.
     /// </summary>
     public static (int Position, long EndOffset) FindEnd(LogSegment segment, long offset)
     {

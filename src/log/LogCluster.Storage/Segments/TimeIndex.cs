@@ -4,9 +4,9 @@ using System.Runtime.InteropServices;
 namespace LogCluster.Storage.Segments;
 
 /// <summary>
-/// Tells where to start searching for a timestamp. An entry has the largest timestamp so far and the last offset of its batch, relative to
-/// the segment's base offset. Entries are added together with those of the offset index, and when the segment is sealed: the last entry of
-/// a sealed segment has its largest timestamp.
+/// A sparse index from timestamps to offsets. Each entry contains the largest timestamp so far and the last offset of its batch, relative
+/// to the segment's base offset. Entries are added with offset index entries and on sealing, so a sealed segment's last entry has its
+/// largest timestamp.
 /// </summary>
 internal sealed class TimeIndex(IDisk disk, SegmentFile name, long baseOffset, int bytesMax) : IDisposable
 {
@@ -16,10 +16,12 @@ internal sealed class TimeIndex(IDisk disk, SegmentFile name, long baseOffset, i
 
     public IndexFile File => _file;
 
-    /// <summary>One entry is reserved for sealing.</summary>
+    /// <summary>True if the index is full, except for one entry that is reserved for sealing.</summary>
     public bool IsFull => _file.IsFull(1);
 
-    /// <summary>(-1, base offset) without entries; the timestamp is <see cref="long.MaxValue"/> if the entry cannot be read.</summary>
+    /// <summary>
+    /// The last entry, or (-1, base offset) if the index is empty. Its timestamp is <see cref="long.MaxValue"/> if it is unreadable.
+    /// </summary>
     public TimestampOffset LastEntry => _file.Count is var count and > 0 ? ReadEntry(count - 1) : new TimestampOffset(-1, baseOffset);
 
     /// <summary>Adds an entry if the timestamp is larger than the last one.</summary>
@@ -33,7 +35,7 @@ internal sealed class TimeIndex(IDisk disk, SegmentFile name, long baseOffset, i
         _file.Append(entry);
     }
 
-    /// <summary>The first record with <paramref name="timestampMs"/> or later is in the batch of this offset, or after it.</summary>
+    /// <summary>Returns the offset at which to start scanning for the first record at or after <paramref name="timestampMs"/>.</summary>
     public long OffsetFor(long timestampMs)
     {
         var low = 0;
@@ -50,7 +52,7 @@ internal sealed class TimeIndex(IDisk disk, SegmentFile name, long baseOffset, i
         return high < 0 ? baseOffset : ReadEntry(high).Offset;
     }
 
-    /// <summary>An entry that cannot be read leads to a search from the start of the segment.</summary>
+    /// <summary>Reads an entry. For an unreadable entry, returns a value that moves the search toward the start of the segment.</summary>
     private TimestampOffset ReadEntry(int index)
     {
         Span<byte> entry = stackalloc byte[EntryBytes];

@@ -12,12 +12,12 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     /// <summary>The entries in memory; null until the file is read.</summary>
     private volatile Content? _content = exists ? null : Content.Empty;
 
-    /// <summary>The last entries, which are only in memory.</summary>
+    /// <summary>The number of trailing entries that are not yet written to the file.</summary>
     private volatile int _unwrittenCount;
 
     public string Path => name.Path;
 
-    /// <summary>The entries at this moment. Later ones do not change it.</summary>
+    /// <summary>A snapshot of the entries, which later additions do not change.</summary>
     public ArraySegment<AbortedTransaction> Entries => Current.Entries;
 
     public bool Exists => _content is not { Entries.Count: 0 };
@@ -73,8 +73,8 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     }
 
     /// <summary>
-    /// The markers are in the log already, so a full disk must not refuse their entries. A start after a crash rebuilds the index of a
-    /// segment that was not sealed.
+    /// Writes the pending entries, and tolerates a full disk because their markers are already in the log. Crash recovery rebuilds the
+    /// index of an unsealed segment.
     /// </summary>
     public void WriteUnlessFull()
     {
@@ -84,7 +84,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
-            // The next entry tries again, and so does sealing.
+            // The write is retried with the next entry, and on sealing.
         }
     }
 
@@ -111,8 +111,8 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     /// <summary>Empties the index in memory only. The file stays until <see cref="FinishRebuild"/>, so a crash loses no entry.</summary>
     public void StartRebuild() => (_content, _unwrittenCount) = (Content.Empty, 0);
 
-    /// <summary>Replaces the file in one step, unless its entries, <paramref name="stored"/>, are right.</summary>
-    /// <param name="kept">Stored entries that count even where the rebuild found none, or another one.</param>
+    /// <summary>Atomically replaces the file with the rebuilt entries, unless they equal <paramref name="stored"/>.</summary>
+    /// <param name="kept">Stored entries that take precedence over the rebuilt ones.</param>
     public void FinishRebuild(AbortedTransaction[] stored, IEnumerable<AbortedTransaction> kept)
     {
         var merged = kept.UnionBy(Entries, entry => entry.LastOffset).OrderBy(entry => entry.LastOffset).ToList();

@@ -5,7 +5,7 @@ namespace LogCluster.Storage.Segments;
 /// <summary>
 /// The checksums of a log's transaction indexes, in <c>txnindex-checksums</c>. Kafka's format cannot show that an index is lost or changed,
 /// and aborted records would then look committed. Kafka ignores the file, so it may be outdated: that only costs the time to rebuild an
-/// index. Under the log's lock.
+/// index. Requires the log's lock.
 /// </summary>
 internal sealed class TransactionIndexChecksums
 {
@@ -17,7 +17,7 @@ internal sealed class TransactionIndexChecksums
     /// <summary>The stored checksums, by the base offset of their segments.</summary>
     private Dictionary<long, long> _stored = [];
 
-    /// <param name="exists">The directory has the file. Most logs have no aborted transaction, and so no file.</param>
+    /// <param name="exists">True if the file exists. Most logs have no aborted transaction, and so no file.</param>
     public TransactionIndexChecksums(IDisk disk, string directory, bool exists)
     {
         (_disk, _path) = (disk, Path.Combine(directory, FileName));

@@ -15,9 +15,7 @@ public sealed class JournalLink : IJournaledLog
 
     internal PartitionLog Owner { get; }
 
-    /// <summary>
-    /// The part of this log that the journal has. Null while the journal has nothing of this log. Use it under the lock of the log.
-    /// </summary>
+    /// <summary>The tracker of this log's journal entries and pending flushes; null until one is needed. Requires the log's lock.</summary>
     internal JournaledTail? Tail => _tail;
 
     TopicPartition IJournaledLog.Partition => _log.Partition;
@@ -31,8 +29,8 @@ public sealed class JournalLink : IJournaledLog
     bool IJournaledLog.IsClosed => _log.IsClosed;
 
     /// <summary>
-    /// Everything below this offset may be acknowledged, and counts for the high watermark. It is the log end offset, unless
-    /// flush.policy=group or the <see cref="LogConfig.FlushFilter"/> is waiting for a flush.
+    /// The offset below which records may be acknowledged and count toward the high watermark. It is the log end offset, unless
+    /// <c>flush.policy=group</c> or the <see cref="LogConfig.FlushFilter"/> requires a flush first.
     /// </summary>
     public long AcknowledgeableOffset
     {
@@ -53,7 +51,8 @@ public sealed class JournalLink : IJournaledLog
     public Action? Synced { get; set; }
 
     /// <summary>
-    /// Called without a lock when a flush of the bypass has failed the log. A follower then appends nothing that would show it.
+    /// Called without a lock when a journal bypass flush has failed the log. A follower makes no further append that would reveal the
+    /// failure.
     /// </summary>
     public Action<Exception>? FlushFailed { get; set; }
 
@@ -80,7 +79,7 @@ public sealed class JournalLink : IJournaledLog
         view.Segments[^1].StartWriteBack(view.SizeOf(view.Segments.Length - 1));
     }
 
-    /// <summary>Called when the log is opened in a log directory, or has moved to one.</summary>
+    /// <summary>Attaches the log to a log directory's journal, after the log was opened in or moved to that directory.</summary>
     /// <param name="hasEntries">The journal may have entries of this log already.</param>
     internal void Attach(LogJournal journal, bool hasEntries = false)
     {
@@ -95,7 +94,9 @@ public sealed class JournalLink : IJournaledLog
         }
     }
 
-    /// <summary>The log is deleted. Without this a crash could give its records to the next topic of the same name.</summary>
+    /// <summary>
+    /// Invalidates a deleted log's journal entries. Otherwise crash recovery could replay them into a new topic of the same name.
+    /// </summary>
     internal void Leave()
     {
         lock (_log.Sync)
@@ -103,10 +104,10 @@ public sealed class JournalLink : IJournaledLog
         _journal?.Forget(this);
     }
 
-    /// <summary>The batches of the log go to the journal from now on. Under the lock of the log.</summary>
+    /// <summary>Starts journaling the log's appends. Requires the log's lock.</summary>
     internal void Join() => Track()?.Join(_log.View.LogEndOffset);
 
-    /// <summary>Copies batches that the log has just appended at this offset. Under the lock of the log.</summary>
+    /// <summary>Journals newly appended batches, or schedules a flush if the flush filter selects one. Requires the log's lock.</summary>
     internal void Append(long from, ReadOnlyMemory<byte> batches, DeferredValues? deferred)
     {
         Invariant.Check(_log.Sync.IsHeldByCurrentThread);
@@ -116,7 +117,9 @@ public sealed class JournalLink : IJournaledLog
             RequireFlush(from);
     }
 
-    /// <summary>Schedules a flush, and withholds acknowledgements from this offset on until it completes. Under the log's lock.</summary>
+    /// <summary>
+    /// Schedules a flush, and withholds acknowledgements from this offset on until it completes. Requires the log's lock.
+    /// </summary>
     internal void RequireFlush(long from)
     {
         if (Track() is { } tail && from < _log.View.LogEndOffset)

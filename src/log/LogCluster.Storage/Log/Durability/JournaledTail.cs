@@ -3,35 +3,35 @@ using LogCluster.Storage.Journals;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// What the journal of the log directory has of one log (flush.policy=group). Everything below the log end offset is durable in the
-/// segments, or has an entry in the journal. A log that joins with more than that is flushed first. Under the log's lock.
+/// Tracks the durability of one log's recent appends under <c>flush.policy=group</c>. Each record must be durable in a segment or in the
+/// journal, so a log with unflushed records is flushed when it joins. Requires the log's lock.
 /// <para>
-/// When one flush would cover many bytes of the log, they get no entries, and the <see cref="JournalBypass"/> flushes the log itself. Small
-/// batches behind them are held back until then. Otherwise a crash could leave entries that follow a gap, and a start would take that for
-/// damage. So a log bypasses the journal for as long as it is busy enough to fill each flush.
+/// If one flush would cover many bytes of the log, they are not journaled, and the <see cref="JournalBypass"/> flushes the log itself.
+/// Later small batches are deferred until then. Otherwise a crash could leave entries after a gap, which recovery would mistake for
+/// corruption. A log therefore bypasses the journal as long as it is busy enough to fill each flush.
 /// </para>
 /// A log with a <see cref="LogConfig.FlushFilter"/> uses only the bypass, so it may have unflushed batches without entries.
 /// </summary>
 internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, UnflushedParts unflushed)
 {
     /// <summary>
-    /// The frames that may not be durable yet, each with the end of the log before its first entry. Hardly ever more than two.
+    /// The frames that may not be durable yet, each with the log end offset before its first entry. There are rarely more than two.
     /// </summary>
     private readonly List<(long Frame, long From)> _unsynced = [];
 
-    /// <summary>The state of the log when it joined, until that is durable.</summary>
+    /// <summary>The log end offset and directory change count when journaling started; null once they are durable.</summary>
     private (long EndOffset, long NameChanges)? _joinedAt;
 
-    /// <summary>The offsets that wait for the bypass; null while there are none.</summary>
+    /// <summary>The offset range that awaits a journal bypass flush; null if there is none.</summary>
     private (long From, long End)? _bypassed;
 
-    /// <summary>The appends behind those offsets.</summary>
+    /// <summary>The appends after the bypassed range, whose journal entries are deferred until it is flushed.</summary>
     private readonly List<(long From, long End, byte[] Batches)> _heldBack = [];
 
-    /// <summary>The bytes that are held back, or else those in the last of the frames.</summary>
+    /// <summary>The size of the deferred appends during a bypass; otherwise this log's bytes in the latest frame.</summary>
     private long _gatheredBytes;
 
-    /// <summary>The log's batches go to the journal from now on.</summary>
+    /// <summary>Starts journaling the log, and schedules a flush if its existing content is not durable.</summary>
     public void Join(long logEndOffset)
     {
         if (unflushed.RecoveryPoint == logEndOffset && !unflushed.HasNames)
@@ -97,8 +97,8 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     }
 
     /// <summary>
-    /// Called before the log is truncated. The entry is durable when this returns, unless the disk is full: no crash may bring the
-    /// truncated batches back behind newer ones.
+    /// Journals a truncation before it happens, so that a crash cannot restore the truncated batches after newer ones. The entry is durable
+    /// on return, unless the disk is full.
     /// </summary>
     public void Truncate(long offset)
     {
@@ -109,7 +109,10 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
         journal.TrySync();
     }
 
-    /// <summary>A flush does not count if the log was truncated meanwhile. Then it needs another one.</summary>
+    /// <summary>
+    /// Journals the deferred appends after a log flush. Schedules another flush if this one was insufficient, as after a concurrent
+    /// truncation.
+    /// </summary>
     public void OnFlushed(long logEndOffset)
     {
         if (MustBeFlushed(logEndOffset))
@@ -131,7 +134,7 @@ internal sealed class JournaledTail(LogJournal journal, IJournaledLog log, Unflu
     private bool MustBeFlushed(long logEndOffset) =>
         _joinedAt is var (end, names) && (unflushed.RecoveryPoint < Math.Min(end, logEndOffset) || unflushed.FlushedNameChanges < names);
 
-    /// <summary>Everything below this offset is durable, or was there before the log joined.</summary>
+    /// <summary>Returns the offset below which no record awaits a required journal or log flush.</summary>
     public long AcknowledgeableOffset(long logEndOffset)
     {
         var durable = unflushed.RecoveryPoint;

@@ -3,7 +3,7 @@ namespace LogCluster.Storage;
 /// <summary>Makes a log durable. It plans a flush under the lock of the log, and waits for the disk without it. Thread-safe.</summary>
 internal sealed class LogFlusher(LocalLog log, JournalLink journal)
 {
-    /// <summary>Held while a flush uses the files. It may be taken under the lock of the log, never the other way round.</summary>
+    /// <summary>Held while a flush uses the files. Lock order: the log's lock first, then this lock.</summary>
     public Lock Flushing { get; } = new();
 
     /// <summary>
@@ -21,7 +21,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             if (log.Files.Epochs.TakeUnflushed() is { } epochs)
                 log.Files.Unflushed.OnWritten(epochs);
             WriteGaplessRange();
-            // A start trusts the indexes of the segments that this flush takes below the recovery point.
+            // Startup trusts the indexes of the segments that this flush moves below the recovery point.
             if (log.Files.Unflushed.HasNames)
                 log.Files.Checksums.Write(log.View.Segments);
             return log.Files.Unflushed.Plan(log.View);
@@ -34,7 +34,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             log.Files.Unflushed.OnWritten(path);
     }
 
-    /// <param name="isDone">The whole disk was flushed since the plan was made.</param>
+    /// <param name="isDone">True if the whole file system was flushed after the plan was created.</param>
     public void FinishFlush(FlushPlan plan, bool isDone = false)
     {
         // One at a time: the system reports a failed write-back only once, so a second flush beside the failed one would seem to succeed.
@@ -50,7 +50,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
                 // A closed log may have been deleted with its directory.
                 if (log.IsClosed)
                     return;
-                // A file that could not be opened was not flushed in vain, so a later flush still proves that it is durable.
+                // Running out of file descriptors loses no written data, so a later flush can still be trusted.
                 if (e is not IOException fault || !OutOfHandles.Is(fault))
                     log.Fail();
                 throw;
@@ -79,7 +79,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
         return true;
     }
 
-    /// <summary>The log's directory is new: its name and its content are not durable yet.</summary>
+    /// <summary>Records that the log's directory is new, so that the next flush makes its name and content durable.</summary>
     public void OnDirectoryCreated()
     {
         lock (log.Sync)
@@ -103,7 +103,8 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
     }
 
     /// <summary>
-    /// Writes what is only in memory. The caller then flushes and calls <see cref="CloseFlushed"/>, without an append in between.
+    /// Writes the in-memory indexes and producer state. The caller then flushes and calls <see cref="CloseFlushed"/>, with no append in
+    /// between.
     /// </summary>
     public void Save()
     {

@@ -16,21 +16,21 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
 {
     private readonly List<LogSegment> _sealed = [];
 
-    /// <summary>Snapshots and the file of the leader epochs, each with the count of changed names after it was written.</summary>
+    /// <summary>The unflushed producer snapshots and checkpoint files, each with the directory change count after its write.</summary>
     private readonly List<(string Path, long NameChanges)> _smallFiles = [];
     private long _recoveryPoint = recoveryPoint;
 
-    /// <summary>When maintenance last saw the log flushed, on the monotonic clock; null until its first look after a flush.</summary>
+    /// <summary>When maintenance last found the log flushed, on the monotonic clock; null until the first check after a flush.</summary>
     private long? _lastFlushMs;
     private int _truncations;
 
-    /// <summary>How many names in the directory have changed, and how many of these changes are durable.</summary>
+    /// <summary>The number of directory entry changes. The next field counts those that are durable.</summary>
     private long _nameChanges;
     private long _flushedNameChanges;
     private bool _isDirectoryNew;
 
     /// <summary>Finds what is not flushed in a log that was just opened.</summary>
-    /// <param name="isUnclean">Only the recovery point tells what was flushed.</param>
+    /// <param name="isUnclean">True if only data below the recovery point is known to be flushed.</param>
     public static UnflushedParts Of(IDisk disk, string directory, LoadedLog loaded, bool isUnclean)
     {
         var parts = new UnflushedParts(disk, directory, loaded.RecoveryPoint);
@@ -40,10 +40,10 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
         return parts;
     }
 
-    /// <summary>Everything below this offset is durable.</summary>
+    /// <summary>The offset below which all records are durable.</summary>
     public long RecoveryPoint => Volatile.Read(ref _recoveryPoint);
 
-    /// <summary>Whether names in the directory are not durable yet.</summary>
+    /// <summary>True if the directory has entry changes that are not durable yet.</summary>
     public bool HasNames => _flushedNameChanges < _nameChanges;
 
     /// <summary>How often the log was truncated since it was opened.</summary>
@@ -55,10 +55,10 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
 
     public void OnNamesChanged(bool changed = true) => _nameChanges += changed ? 1 : 0;
 
-    /// <summary>A small file was created or replaced.</summary>
+    /// <summary>Adds a created or replaced small file to the next flush.</summary>
     public void OnWritten(string path) => _smallFiles.Add((path, ++_nameChanges));
 
-    /// <summary>The directory and its <c>partition.metadata</c> are new.</summary>
+    /// <summary>Adds a new partition directory and its <c>partition.metadata</c> to the next flush.</summary>
     public void OnDirectoryCreated()
     {
         _isDirectoryNew = true;
@@ -66,7 +66,7 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
     }
 
     /// <summary>
-    /// The segment's indexes must become durable: no recovery rebuilds them once the recovery point has passed the segment.
+    /// Adds a sealed segment and its indexes to the next flush, because recovery does not rebuild indexes below the recovery point.
     /// </summary>
     public void OnSealed(LogSegment segment) => _sealed.Add(segment);
 
@@ -120,17 +120,15 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
             OnFlushedElsewhere(Math.Max(_recoveryPoint, plan.UpToOffset));
     }
 
-    /// <summary>A flush of the whole disk covered the log.</summary>
+    /// <summary>Sets the recovery point after a flush, such as one of the whole file system, has covered the log.</summary>
     public void OnFlushedElsewhere(long upToOffset) => Volatile.Write(ref _recoveryPoint, upToOffset);
 
-    /// <summary>The file that is new together with the directory.</summary>
+    /// <summary>Returns the path of <c>partition.metadata</c>, which is created with the directory.</summary>
     public static string MetadataPath(string directory) => Path.Combine(directory, PartitionMetadata.FileName);
 }
 
 /// <summary>One flush of a log: the files to flush, and what is durable afterwards. Runs once.</summary>
-/// <param name="nameChanges">
-/// How many names in the directory had changed when the flush was planned; null when all changes are durable.
-/// </param>
+/// <param name="nameChanges">The directory change count when the flush was planned; null if all changes were durable.</param>
 internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, int truncations, long? nameChanges)
 {
     private readonly List<(LogSegment Segment, bool IsSealed)> _segments = [];
@@ -157,8 +155,10 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
             _segments.Add((segment, isSealed));
     }
 
-    /// <param name="hasFailed">An earlier flush failed. This one then fails too, as its success would prove nothing.</param>
-    /// <param name="isDone">A flush of the whole disk covered the plan.</param>
+    /// <param name="hasFailed">
+    /// True if an earlier flush failed. This flush then fails too, because its success could not be trusted.
+    /// </param>
+    /// <param name="isDone">True if a flush of the whole file system has already covered the plan.</param>
     public void Run(bool hasFailed, bool isDone = false)
     {
         try

@@ -3,26 +3,26 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Looks for damage in the batches of a leased segment, one by one: a wrong checksum, an offset or a leader epoch that does not fit its
-/// <see cref="BatchNeighbours"/>, or a part that the disk cannot read. Not thread-safe; disposing returns the buffer.
+/// Checks a leased segment for corruption, batch by batch. Detects bad checksums, unreadable data, and offsets or leader epochs that
+/// conflict with the <see cref="BatchNeighbours"/>. Not thread-safe; disposing returns the buffer.
 /// </summary>
-/// <param name="offset">Where the first batch should start; null if its place was checked before.</param>
+/// <param name="offset">The expected base offset of the first batch; null if it was already checked.</param>
 internal sealed class BatchChecker(LogView view, int index, int position, long? offset, LeaderEpochHistory epochs) : IDisposable
 {
     private readonly int _endPosition = view.SizeOf(index);
     private BatchReader? _reader;
     private LeaderEpoch? _epoch;
 
-    /// <summary>The sound batch, after <see cref="MoveNext"/> has returned true.</summary>
+    /// <summary>The current valid batch, after <see cref="MoveNext"/> has returned true.</summary>
     public BatchReader Current => _reader!;
 
-    /// <summary>The position after the last sound batch.</summary>
+    /// <summary>The position after the last valid batch.</summary>
     public int Position { get; private set; } = position;
 
-    /// <summary>The offset after the last sound batch; null before the first if its place is not known.</summary>
+    /// <summary>The offset after the last valid batch. Initially the expected base offset, which may be null.</summary>
     public long? NextOffset { get; private set; } = offset;
 
-    /// <summary>The next batch is damaged.</summary>
+    /// <summary>True if the check stopped at a corrupt batch.</summary>
     public bool IsDamaged { get; private set; }
 
     /// <summary>The offset after the damaged batch; -1 if its header cannot be read.</summary>
@@ -50,7 +50,7 @@ internal sealed class BatchChecker(LogView view, int index, int position, long? 
             var neighbours = new BatchNeighbours(NextOffset ?? batch.BaseOffset, _epoch, nextOffset, next?.LeaderEpoch);
             if (!isCrcValid || !neighbours.HavePlaceFor(batch) || !neighbours.Allow(batch.LeaderEpoch, epochs.EpochAt(batch.BaseOffset)))
             {
-                // The damage may be in the number of records, so the next batch says better where it starts.
+                // The record count may be corrupt, so the next batch's base offset is more reliable.
                 OffsetAfterDamage = next?.BaseOffset ?? batch.NextOffset;
                 return false;
             }

@@ -4,19 +4,21 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Reads for clients and other replicas. Disks change old data without an error, so each batch is checked before this process serves it for
-/// the first time, unless the process wrote it. Later reads rely on that, because a check costs more than the read. <see cref="LogScrub"/>
-/// finds what a disk changes afterwards.
+/// Reads for clients and followers, with detection of silent disk corruption. Each batch that this process did not write is verified when
+/// it is first served. Later reads skip the check, which costs more than the read. <see cref="LogScrub"/> detects later corruption.
 /// </summary>
 public static class CheckedReads
 {
-    /// <summary>Limits the work of one fetch. Beyond it the consumer gets batches without records, as from Kafka.</summary>
+    /// <summary>
+    /// The maximum number of reads that one fetch skips because their batches are empty. After that, the consumer receives empty batches,
+    /// as from Kafka.
+    /// </summary>
     private const int SkippedReadsMax = 64;
 
     /// <summary>
-    /// As <see cref="PartitionLog.Read"/>, but ends before the first damaged batch. CORRUPT_MESSAGE if that is the first one; the result
-    /// then has the next offset that may be readable, or -1. It reads only the disk: below the local start offset the error is
-    /// OFFSET_MOVED_TO_TIERED_STORAGE.
+    /// Reads like <see cref="PartitionLog.Read"/>, but stops before the first corrupt batch. If no batch precedes it, returns
+    /// CORRUPT_MESSAGE with the next possibly readable offset, or -1. Reads only local segments, and returns OFFSET_MOVED_TO_TIERED_STORAGE
+    /// below the local start offset.
     /// </summary>
     public static ReadResult ReadChecked(
         this PartitionLog log,
@@ -27,7 +29,7 @@ public static class CheckedReads
         bool committedOnly = false
     ) => log.ReadChecked(new LogRead(offset, maxBytes, upToOffset, minOneBatch, committedOnly, User: null), usesBucket: false);
 
-    /// <summary>Batches from the bucket were checked with their download.</summary>
+    /// <summary>Reads batches and verifies the local ones. Remote batches were verified during their download.</summary>
     private static ReadResult ReadChecked(this PartitionLog log, in LogRead wanted, bool usesBucket)
     {
         var offset = wanted.Offset;
@@ -56,8 +58,8 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// Reads checked batches, also from the bucket, but skips batches without records that would be the whole result, if more follows.
-    /// Compaction leaves one for each segment and producer, and a simple client takes a response without records for the end of the log.
+    /// Reads verified local or remote batches for a consumer. Skips a result of only empty batches if more data follows. Compaction leaves
+    /// an empty batch per segment and producer, and simple clients mistake an empty response for the end of the log.
     /// </summary>
     public static ReadResult ReadForConsumer(
         this PartitionLog log,
@@ -119,7 +121,7 @@ public static class CheckedReads
         return walker.NextPosition != end;
     }
 
-    /// <summary>Checks the batches of a read. False if the log has another segment there now.</summary>
+    /// <summary>Verifies the batches of a read. Returns false if the segment has since been replaced.</summary>
     private static bool TryCheck(PartitionLog log, long offset, LogSegment segment, ref ReadResult read)
     {
         var (slice, view) = (read.Slice!, log.View);
@@ -160,8 +162,8 @@ public static class CheckedReads
     }
 
     /// <summary>
-    /// Whether a segment may end before the next one starts, at this offset. Only Kafka leaves such gaps, when it compacts a log or copies
-    /// a compacted one. Elsewhere the segment has lost its end, or a segment is missing.
+    /// Returns whether an offset gap before the segment at this offset may be legitimate. Only Kafka leaves such gaps, when it compacts a
+    /// log or replicates a compacted one. Any other gap means a truncated or missing segment.
     /// </summary>
     internal static bool MayHaveGapBefore(PartitionLog log, long offset) =>
         log.Config.Compacts || offset <= (log.CompactedOffset ?? 0) || !log.Gapless.Contains(offset);

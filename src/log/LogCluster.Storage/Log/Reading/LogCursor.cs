@@ -14,12 +14,12 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
     private Memory<byte> _batch;
     private Memory<byte> _rest;
 
-    /// <summary>Valid until the next move; empty before the first.</summary>
+    /// <summary>The bytes of the current batch, valid until the next <c>MoveNext</c>; initially empty.</summary>
     public ReadOnlyMemory<byte> Batch => _batch;
 
     public RecordBatchHeader Header { get; private set; }
 
-    /// <summary>The next batch is the one that contains this offset.</summary>
+    /// <summary>The offset that the next <c>MoveNext</c> reads.</summary>
     public long NextOffset { get; private set; } = offset;
 
     /// <summary>

@@ -11,14 +11,14 @@ namespace LogCluster.Storage;
 /// </summary>
 internal static class LogReader
 {
-    /// <summary>Large enough that a disk spends more time reading than seeking between partitions.</summary>
+    /// <summary>The read-ahead size, large enough that a disk spends more time reading than seeking between partitions.</summary>
     private static int PrefetchBytes => Knob.Of(2 << 20);
 
-    /// <summary>This much of the end of a log was written so recently that it is hardly ever cold.</summary>
+    /// <summary>The size of the log tail that needs no read-ahead, because it is almost always in the page cache.</summary>
     private static int TailBytes => Knob.Of(16 << 20);
 
-    /// <summary>See <see cref="PartitionLog.Read"/>.</summary>
-    /// <param name="usesBucket">Otherwise a read below the local start offset gives OFFSET_MOVED_TO_TIERED_STORAGE.</param>
+    /// <summary>Implements <see cref="PartitionLog.Read"/>, and retries if the log view becomes stale.</summary>
+    /// <param name="usesBucket">If false, a read below the local start offset returns OFFSET_MOVED_TO_TIERED_STORAGE.</param>
     public static ReadResult Read(PartitionLog log, LogRead read, bool usesBucket)
     {
         var wait = default(SpinWait);
@@ -51,7 +51,7 @@ internal static class LogReader
         }
     }
 
-    /// <summary>See <see cref="CheckedReads.ReadDeleted"/>.</summary>
+    /// <summary>Reads local batches below the log start offset; see <see cref="CheckedReads.ReadDeleted"/>.</summary>
     public static ReadResult ReadDeleted(LogView view, long offset, int maxBytes, long upToOffset) =>
         (offset < view.BaseOffset ? null : TryRead(view, offset, maxBytes, upToOffset, minOneBatch: true, committedOnly: false))
         ?? ReadResult.Failed(ErrorCode.OffsetOutOfRange);
@@ -66,8 +66,7 @@ internal static class LogReader
     }
 
     /// <summary>
-    /// Called when a segment of the view was retired, so the log is about to publish a newer view. False when the log was closed or failed
-    /// before it could.
+    /// Waits briefly for the new view that follows a segment's retirement. Returns false if the log has closed or failed instead.
     /// </summary>
     public static bool TryAwaitNewerView(PartitionLog log, LogView outdated, ref SpinWait wait)
     {
@@ -122,8 +121,8 @@ internal static class LogReader
     }
 
     /// <summary>
-    /// When a reader enters a piece of a segment, the disk reads the next one. So later fetches of a reader that catches up do not wait for
-    /// it.
+    /// Starts read-ahead of the next chunk when a read enters a new chunk of a segment, so that a lagging reader does not wait for the
+    /// disk.
     /// </summary>
     private static void PrefetchAfter(LogView view, int index, in SegmentRange range)
     {
@@ -207,8 +206,8 @@ internal static class LogReader
     }
 
     /// <summary>
-    /// The first batch that ends at or above <paramref name="offset"/>. CORRUPT_MESSAGE when it is damaged; wrong base offsets, which no
-    /// checksum covers, mislead only the readers of their own records.
+    /// Finds the first batch that ends at or above <paramref name="offset"/>, or returns CORRUPT_MESSAGE if it is corrupt. A corrupt base
+    /// offset, which no checksum covers, affects only the readers of that batch.
     /// </summary>
     /// <param name="endOffset">Where the next segment starts, or the log end offset.</param>
     public static SegmentRange FindBatch(LogSegment segment, int sizeBytes, long offset, Span<byte> buffer, long endOffset = long.MaxValue)
@@ -281,8 +280,8 @@ internal static class LogReader
 }
 
 /// <summary>
-/// What a read found. The caller disposes the slice. It is null after an error, at the end of the log, and when the first batch exceeds the
-/// byte limit. The first batch may start below the requested offset.
+/// The result of a log read. The caller disposes the slice, which is null after an error, at the log end offset, or if the first batch
+/// exceeds the byte limit. The first batch may start below the requested offset.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct ReadResult(
@@ -297,16 +296,16 @@ public readonly record struct ReadResult(
     /// <summary>The log's mark at the time of the read; null without a slice from the disk.</summary>
     public CompactionMark? Mark { get; internal init; }
 
-    /// <summary>The offset is below the local start offset, so the result says nothing about the disk.</summary>
+    /// <summary>True if the offset is below the local start offset, so that the result does not reflect the local disk.</summary>
     public bool IsRemote { get; internal init; }
 
     /// <summary>
-    /// The records are in the bucket, and not in memory yet. It has the form of an error, so that no reader can take it for the end of the
-    /// log, or for a gap.
+    /// True if the records must still be downloaded from the object store. This is reported as an error, so that no reader mistakes it for
+    /// the log end or a gap.
     /// </summary>
     public bool IsPending => Error == ErrorCode.OffsetMovedToTieredStorage;
 
-    /// <summary>Reaches 1 when a pending read is worth repeating. Without it the reader repeats after a pause.</summary>
+    /// <summary>A monitor that reaches 1 when a pending read should be retried. If it is null, the reader retries after a delay.</summary>
     public OffsetMonitor? Loading { get; private init; }
 
     public static ReadResult Pending(OffsetMonitor? loading) => Failed(ErrorCode.OffsetMovedToTieredStorage) with { Loading = loading };
@@ -320,7 +319,7 @@ public readonly record struct ReadResult(
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct SegmentRange(int Position, int Length, long NextOffset)
 {
-    /// <summary>All batches of the segment lie below the requested offset.</summary>
+    /// <summary>The result for an offset beyond the segment's last batch.</summary>
     public static SegmentRange Behind => new(-1, 0, -1);
 
     public ErrorCode Error { get; private init; }

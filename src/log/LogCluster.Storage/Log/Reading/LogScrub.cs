@@ -1,15 +1,15 @@
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Looks for damage in the sealed segments of a log, so that another replica can replace it before the others lose the same records.
+/// Scans a log's sealed segments for corruption, so that they can be repaired while another replica still has the records.
 /// </summary>
 public static class LogScrub
 {
     /// <summary>
-    /// Yields the size of each batch after its check, so that the caller may pause. Throws <see cref="IOException"/> when the files cannot
-    /// be opened.
+    /// Verifies each batch and yields its size, so that the caller can throttle. Throws <see cref="IOException"/> if the files cannot be
+    /// opened.
     /// </summary>
-    /// <param name="damaged">Receives the offset of the first damaged batch of a segment. The log serves that batch no more.</param>
+    /// <param name="damaged">Receives the offset of a segment's first corrupt batch. The log no longer serves that batch.</param>
     public static IEnumerable<int> Run(PartitionLog log, Action<long> damaged)
     {
         var offset = log.View.BaseOffset;
@@ -35,7 +35,7 @@ public static class LogScrub
                 for (var position = 0; !segment.IsRetired && checker.MoveNext(); position = checker.Position)
                     yield return checker.Position - position;
 
-                // The rest of a deleted segment would take minutes, in which a full disk cannot be freed.
+                // Scanning the rest of a deleted segment would take minutes, during which its disk space cannot be freed.
                 if (segment.IsRetired)
                 {
                     gaplessFrom = offset;

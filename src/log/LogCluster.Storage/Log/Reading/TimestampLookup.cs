@@ -4,15 +4,15 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Finds records by timestamp in a view of a log, without its lock. The result may be that the view is outdated, see
-/// <see cref="LogReader"/>. A batch whose records cannot be read is skipped.
+/// The result of a lock-free timestamp search in a log view, and the methods that perform it. The search may find that the view is stale;
+/// see <see cref="LogReader"/>. It skips batches whose records are unreadable.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewOutdated)
 {
     private static readonly TimestampLookup Outdated = new(null, IsViewOutdated: true);
 
-    /// <summary>Searches the newest view, and the next one when that is outdated.</summary>
+    /// <summary>Searches the latest log view, and retries if that view becomes stale.</summary>
     public static FoundRecord? Find(PartitionLog log, Func<LogView, TimestampLookup> search)
     {
         var wait = default(SpinWait);
@@ -137,7 +137,7 @@ public readonly record struct FoundRecord(long Offset, long TimestampMs, LeaderE
         return largestMs;
     }
 
-    /// <summary>The first record of a batch, from an offset on, with this timestamp or a larger one; null without any.</summary>
+    /// <summary>The first record of a batch, from an offset on, with this timestamp or a larger one; null if there is none.</summary>
     public static FoundRecord? FirstIn(scoped in RecordBatchView batch, long timestampMs, long offsetMin)
     {
         if (batch.Header.MaxTimestampMs < timestampMs || batch.Header.LastOffset < offsetMin)

@@ -6,10 +6,10 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Opens a partition directory. After a clean stop it reads names, sizes and the tail of the last segment. After a crash it also recovers
-/// the segments from the recovery point on: it checks every batch, truncates the log before the first one that is torn, damaged or out of
-/// order, removes all later segments, and rebuilds indexes, producer state and leader epochs. Below the recovery point it only checks the
-/// indexes, and rebuilds those that contradict themselves or the log. Used once, by one thread.
+/// Opens a partition directory. After a clean shutdown it reads names, sizes and the tail of the last segment. After a crash it also
+/// recovers the segments from the recovery point on: it checks every batch, truncates the log before the first one that is torn, damaged or
+/// out of order, removes all later segments, and rebuilds indexes, producer state and leader epochs. Below the recovery point it only
+/// checks the indexes, and rebuilds those that contradict themselves or the log. Used once, by one thread.
 /// </summary>
 internal sealed class LogLoader
 {
@@ -31,7 +31,7 @@ internal sealed class LogLoader
     /// <summary>The offset up to which the recovered segments were applied to the producer state; -1 before the first.</summary>
     private long _producersOffset = -1;
 
-    /// <summary>The base offset of the first segment that was recovered after a crash; null without any.</summary>
+    /// <summary>The base offset of the first segment that was recovered after a crash; null if there is none.</summary>
     private long? _recoveredFrom;
 
     private LogLoader(IDisk disk, string directory, LogConfig config, LogOpenOptions options)
@@ -59,7 +59,8 @@ internal sealed class LogLoader
         var segments = _files.LogOffsets.Select(OpenSegment).ToList();
         var logEndOffset = CheckSegments(segments);
         var firstOffset = segments.Count > 0 ? segments[0].BaseOffset : 0;
-        // A crash may truncate the log below its start offset. After a clean stop that means a damaged checkpoint, which has no checksum.
+        // A crash may truncate the log below its start offset. After a clean shutdown that means a damaged checkpoint, which has no
+        // checksum.
         var isStartDamaged = _options.WasCleanlyClosed && segments.Count > 0 && _options.LogStartOffset > logEndOffset;
         var logStartOffset = isStartDamaged ? firstOffset : Math.Max(_options.LogStartOffset, firstOffset);
         if (segments.Count == 0 || logEndOffset < logStartOffset)
@@ -98,7 +99,9 @@ internal sealed class LogLoader
         );
     }
 
-    /// <summary>The checkpoint may lack a young log after a crash, so the first leader epoch counts too.</summary>
+    /// <summary>
+    /// Returns a tiered log's start offset. Falls back to the oldest leader epoch, because after a crash the checkpoint may lack a new log.
+    /// </summary>
     private long FindTieredStart(long localStartOffset) =>
         Math.Min(
             localStartOffset,
@@ -131,7 +134,7 @@ internal sealed class LogLoader
         _producersOffset = -1;
     }
 
-    /// <summary>Leaves only sound segments, the last one ready for appends; returns the offset after its last batch.</summary>
+    /// <summary>Checks and recovers the segments, prepares the last one for appends, and returns the log end offset.</summary>
     private long CheckSegments(List<LogSegment> segments)
     {
         var endOffset = 0L;
@@ -172,8 +175,8 @@ internal sealed class LogLoader
     }
 
     /// <summary>
-    /// Writes the snapshot of the producers for a segment. Each segment needs one at its start: when retention has deleted the segments
-    /// before, only it knows their producers.
+    /// Rebuilds the producer snapshot at a segment's base offset. After retention deletes the earlier segments, only this snapshot contains
+    /// their producers.
     /// </summary>
     private void RebuildSnapshot(List<LogSegment> segments, long baseOffset)
     {
@@ -186,7 +189,7 @@ internal sealed class LogLoader
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
-            // The log must open on a full disk, and with an old segment that cannot be read. The next start tries again.
+            // The log must open on a full disk, and with an old segment that cannot be read. The next startup retries.
         }
     }
 
@@ -194,7 +197,7 @@ internal sealed class LogLoader
     {
         try
         {
-            // The transaction index is checked even after a clean stop: a lost entry would expose aborted records.
+            // The transaction index is checked even after a clean shutdown: a lost entry would expose aborted records.
             return segment.SizeBytes == 0
                 || (
                     _files.HasIndexes(segment.BaseOffset)
@@ -217,7 +220,9 @@ internal sealed class LogLoader
 
     private bool IsWhole(IndexFile file, int entryBytes) => _disk.Stat(file.Path).LengthBytes % entryBytes == 0;
 
-    /// <summary>Finds the end of a segment after a clean stop. It walks from the last index entry, which usually takes one read.</summary>
+    /// <summary>
+    /// Finds the end of a segment after a clean shutdown. It walks from the last index entry, which usually takes one read.
+    /// </summary>
     private (long EndOffset, bool Truncated) FindTail(List<LogSegment> segments, int index)
     {
         var segment = segments[index];
@@ -252,7 +257,7 @@ internal sealed class LogLoader
             }
         }
 
-        // A clean stop leaves neither such an index nor such a tail.
+        // A clean shutdown leaves neither such an index nor such a tail.
         return Recover(segments, index, long.MaxValue, mayTruncate: true);
     }
 
@@ -268,7 +273,7 @@ internal sealed class LogLoader
         if (index > 0 && !_snapshots.Has(segment.BaseOffset))
             RebuildSnapshot(segments, segment.BaseOffset);
         var knownAborts = mayTruncate ? [] : KnownAborts(segment);
-        // The next start may not recover this segment again, so its transaction index must stay on the disk.
+        // The next startup may not recover this segment again, so its transaction index must stay on the disk.
         if (!mayTruncate)
             segment.Transactions.StartRebuild();
         segment.StartIndexes();
@@ -283,7 +288,7 @@ internal sealed class LogLoader
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
         });
         var endOffset = scan.EndOffset;
-        // The stored entries know more than markers that cannot be read. Without them aborted records would look committed.
+        // Stored entries replace unreadable markers. Without them, aborted records would look committed.
         var unreadFrom = hasDamagedBatch ? segment.BaseOffset : endOffset;
         var keptAborts = knownAborts.Where(transaction => transaction.LastOffset >= unreadFrom && transaction.LastOffset < nextBase);
         if (mayTruncate)
@@ -300,7 +305,7 @@ internal sealed class LogLoader
             segment.KeepUnreadTail(fileBytes);
         if (mayTruncate)
             segment.OnRecovered();
-        // The file of the range lacks the rolls since the last flush.
+        // The gapless-range file lacks the rolls since the last flush.
         if (mayTruncate && endOffset == nextBase && !_gapless.Contains(nextBase))
             _gapless.Extend(segment.BaseOffset, nextBase);
 
@@ -312,7 +317,7 @@ internal sealed class LogLoader
         }
 
         _producers.EndOffset = _producersOffset = endOffset;
-        // The snapshot of the next segment knows what the unread part did to the producers.
+        // The next segment's snapshot includes the producer state changes of the unread part.
         if (!mayTruncate && (hasDamagedBatch || scan.EndOffset < nextBase))
             _producersOffset = -1;
         _report.SegmentsChecked++;
@@ -320,7 +325,10 @@ internal sealed class LogLoader
         return (endOffset, truncated);
     }
 
-    /// <summary>Above the recovery point a crash may have taken the end of a segment, whichever binary wrote it.</summary>
+    /// <summary>
+    /// Returns whether an offset gap before a segment may be legitimate. Above the recovery point, a crash may have truncated the preceding
+    /// segment, whether Kafka or LogCluster wrote it.
+    /// </summary>
     private bool MayHaveGapBefore(long baseOffset) =>
         baseOffset <= _options.CompactedOffset || (baseOffset <= _options.RecoveryPoint && !_gapless.Contains(baseOffset));
 
@@ -359,8 +367,8 @@ internal sealed class LogLoader
     }
 
     /// <summary>
-    /// The epoch file has no checksum. If it contradicts a batch it is damaged: a follower would ask its leader for an epoch that never
-    /// existed.
+    /// Checks a batch's epoch against the leader epoch checkpoint, which has no checksum. A mismatch triggers a rebuild; otherwise a
+    /// follower could send its leader an epoch that never existed.
     /// </summary>
     private void CheckEpoch(LeaderEpoch epoch, long baseOffset)
     {
@@ -373,14 +381,17 @@ internal sealed class LogLoader
             _epochsLost = !IsBeforeEpochs(epoch, baseOffset);
     }
 
-    /// <summary>True for a batch that a crash has brought back; <see cref="RestoreFirstEpochs"/> finds its epoch.</summary>
+    /// <summary>
+    /// Returns whether a batch precedes the stored epochs because a crash undid its deletion. <see cref="RestoreFirstEpochs"/> recovers its
+    /// epoch.
+    /// </summary>
     private bool IsBeforeEpochs(LeaderEpoch epoch, long baseOffset) =>
         !_options.WasCleanlyClosed && _epochs.Entries is [var oldest, ..] && baseOffset < oldest.StartOffset && epoch <= oldest.Epoch;
 
     /// <summary>
-    /// Finds the epochs of the records before the oldest stored one: a crash may undo a new log start offset that the epochs have followed.
-    /// The stored entries stay, because the batches of a compacted log no longer show where an epoch began. For the same reason an epoch
-    /// that follows a gap starts at the beginning of the gap: a later start would let a follower keep records that were never committed.
+    /// Recovers the epochs before the oldest stored entry. They are missing if a crash reverted the log start offset after the epochs were
+    /// trimmed to it. Stored entries are retained, because a compacted log no longer shows where an epoch began. For the same reason, an
+    /// epoch after a gap starts at the beginning of the gap. A later start would let a follower retain uncommitted records.
     /// </summary>
     private void RestoreFirstEpochs(List<LogSegment> segments, EpochStart oldest, long logStartOffset)
     {
@@ -424,7 +435,7 @@ internal sealed class LogLoader
         _report.LeaderEpochsRebuilt = true;
     }
 
-    /// <summary>Removes a whole segment from the log; its batches stay under another name.</summary>
+    /// <summary>Removes a whole segment from the log, and preserves its batches in a <c>.damaged</c> file.</summary>
     private void Remove(LogSegment segment)
     {
         segment.Close();
@@ -436,25 +447,23 @@ internal sealed class LogLoader
     }
 }
 
-/// <summary>
-/// What the log directory's checkpoints say about a log that is being opened. The defaults are safe for any log, but slow.
-/// </summary>
+/// <summary>The checkpointed offsets and other options for opening a log. The defaults are safe for any log, but slow.</summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct LogOpenOptions
 {
     /// <summary>The log start offset from its checkpoint. The first segment may start below or above it.</summary>
     public long LogStartOffset { get; init; }
 
-    /// <summary>The checkpoint has an entry for this log.</summary>
+    /// <summary>True if the log start offset checkpoint has an entry for this log.</summary>
     public bool HasLogStartOffset { get; init; }
 
     /// <summary>
-    /// The log may start before its first segment, in a bucket. Only its settings can tell, and they come later: if they say that it is not
-    /// tiered, it then starts with its first segment.
+    /// True if the log may start in the object store, before its first local segment. The topic settings arrive later; if they disable
+    /// tiering, the log start offset then moves to the first segment.
     /// </summary>
     public bool MayBeTiered { get; init; }
 
-    /// <summary>Everything below was durable. After a crash, the segments from here on are recovered.</summary>
+    /// <summary>The offset below which the log was durable. Crash recovery starts at the segment that contains it.</summary>
     public long RecoveryPoint { get; init; }
 
     /// <summary>The high watermark from its checkpoint: the log had all offsets below.</summary>
@@ -473,45 +482,47 @@ public readonly record struct LogOpenOptions
     public bool WasCleanlyClosed { get; init; }
 
     /// <summary>
-    /// No other node has these records, and others depend on each of them. Opening then truncates nothing but the torn end that a crash
-    /// leaves; for any other damage it throws <see cref="InvalidDataException"/> and changes nothing.
+    /// True if no other node has these records and none may be lost. Opening then truncates only a torn write from a crash. For any other
+    /// corruption, it throws <see cref="InvalidDataException"/> and changes nothing.
     /// </summary>
     public bool IsOnlyCopy { get; init; }
 
-    /// <summary>Wall clock, for the expiry of idle producers.</summary>
+    /// <summary>The current wall clock time, for expiring idle producers.</summary>
     public long WallClockMs { get; init; }
 }
 
-/// <summary>What opening a log repaired. All zero after a clean stop.</summary>
+/// <summary>The repairs made while opening a log. All counts are zero after a clean shutdown.</summary>
 public sealed record LogRecoveryReport
 {
     public int SegmentsChecked { get; internal set; }
 
     public int IndexesRebuilt { get; internal set; }
 
-    /// <summary>Producer snapshots at the start of a segment.</summary>
+    /// <summary>The number of producer snapshots rebuilt at segment boundaries.</summary>
     public int SnapshotsRebuilt { get; internal set; }
 
-    /// <summary>Bytes after the last sound batch that were truncated.</summary>
+    /// <summary>The number of bytes truncated after the last valid batch.</summary>
     public long BytesTruncated { get; internal set; }
 
-    /// <summary>Segments after a damaged batch. Empty ones are deleted, the others are in <see cref="DamagedFiles"/>.</summary>
+    /// <summary>
+    /// The number of segments removed after a corrupt batch. Empty ones are deleted; the others are listed in <see cref="DamagedFiles"/>.
+    /// </summary>
     public int SegmentsDropped { get; internal set; }
 
-    /// <summary>Files in the partition's directory that keep truncated data in which sound batches were found.</summary>
+    /// <summary>Files in the partition's directory that keep truncated data in which valid batches were found.</summary>
     public IReadOnlyList<string> DamagedFiles { get; internal set; } = [];
 
     public bool LeaderEpochsRebuilt { get; internal set; }
 
-    /// <summary>Batches whose base offset or leader epoch a disk had changed. Their neighbours showed the right value.</summary>
+    /// <summary>The number of batches whose corrupt base offset or leader epoch was restored from the adjacent batches.</summary>
     public int HeadersCorrected { get; internal set; }
 
     /// <summary>Whether opening the log changed any file.</summary>
     internal bool HasChanges => SegmentsChecked + SegmentsDropped + IndexesRebuilt + SnapshotsRebuilt > 0 || LeaderEpochsRebuilt;
 }
 
-/// <summary>The parts of an opened log, for <see cref="PartitionLog"/> to take over.</summary>
-/// <param name="Unflushed">Sealed segments that were recovered or got new indexes: they may not be durable.</param>
+/// <summary>The components of a loaded log, whose ownership passes to <see cref="PartitionLog"/>.</summary>
+/// <param name="Unflushed">The sealed segments that were recovered or reindexed, and so may not be durable.</param>
 internal sealed record LoadedLog(
     List<LogSegment> Segments,
     IReadOnlyList<LogSegment> Unflushed,

@@ -50,8 +50,8 @@ internal sealed class PartitionFiles
         ];
 
     /// <summary>
-    /// Tidies the directory of a partition, and lists its files. Throws <see cref="IOException"/>, and changes nothing, for a log with
-    /// message sets of an old format. As for any file that could not be opened, the replica then keeps the log.
+    /// Completes interrupted swaps, deletes leftover files, and lists a partition directory. If the log contains legacy message sets,
+    /// throws <see cref="IOException"/> and changes nothing. The replica then preserves the log, as after any failure to open a file.
     /// </summary>
     public static PartitionFiles CleanUp(IDisk disk, string directory)
     {
@@ -74,7 +74,7 @@ internal sealed class PartitionFiles
                 + "let Kafka copy its records to a new topic."
         );
 
-    /// <summary>Leaves out the files of people and of other programs, whatever their suffix is.</summary>
+    /// <summary>Lists the files that belong to the log. Ignores files from operators and other tools, whatever their suffix.</summary>
     private static List<string> ListOwn(IDisk disk, string directory) =>
         [
             .. disk.ListFiles(directory)
@@ -88,7 +88,7 @@ internal sealed class PartitionFiles
         || name.EndsWith(SegmentFile.Cleaned, StringComparison.Ordinal)
         || name.EndsWith(".tmp", StringComparison.Ordinal);
 
-    /// <summary>An index without its log file.</summary>
+    /// <summary>Returns whether a file is an index whose log file is missing.</summary>
     private static bool IsOrphan(HashSet<string> names, string name) =>
         (
             name.EndsWith(SegmentFile.OffsetIndex, StringComparison.Ordinal)
@@ -97,8 +97,8 @@ internal sealed class PartitionFiles
         ) && !names.Contains(Path.ChangeExtension(name, SegmentFile.Log));
 
     /// <summary>
-    /// A <c>.log.swap</c> is a complete compacted segment that replaces the segments in its offset range. If a <c>.cleaned</c> file exists
-    /// at or below its offset, the replacement had not started, and the swap file is deleted.
+    /// Completes or rolls back interrupted segment swaps. A <c>.log.swap</c> file is a complete compacted segment that replaces those in
+    /// its offset range. If a <c>.cleaned</c> file exists at or below its offset, the swap had not started, and the swap file is deleted.
     /// </summary>
     private static bool FinishSwaps(IDisk disk, string directory, IReadOnlyList<string> names)
     {

@@ -3,9 +3,8 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Replaces a damaged segment of a log by the same records from another replica. They go to files beside the segment, which then take its
-/// place in one step, as in a compaction. The log can be read and grows meanwhile. Used by one caller; disposing an unfinished repair
-/// leaves the log as it was.
+/// Replaces a corrupt segment with the same records from another replica. It writes temporary files and swaps them in atomically, as
+/// compaction does. Reads and appends continue meanwhile. Not thread-safe; disposing an unfinished repair leaves the log unchanged.
 /// </summary>
 public sealed class SegmentRepair : IDisposable
 {
@@ -33,7 +32,7 @@ public sealed class SegmentRepair : IDisposable
     /// <summary>The offset of the next batch to append.</summary>
     public long NextOffset { get; private set; }
 
-    /// <summary>The offset after the last batch to append.</summary>
+    /// <summary>The offset at which the repaired range ends, exclusive.</summary>
     public long EndOffset { get; }
 
     /// <summary>
@@ -55,7 +54,7 @@ public sealed class SegmentRepair : IDisposable
     }
 
     /// <summary>
-    /// Appends the sound batches that belong to the segment; there may be none. False if they do not continue this log exactly, so that the
+    /// Appends the valid batches that belong to the segment; there may be none. False if they do not continue this log exactly, so that the
     /// replicas have diverged. Throws <see cref="IOException"/>.
     /// </summary>
     public bool TryAppend(ReadOnlySpan<byte> batches)
@@ -100,9 +99,9 @@ public sealed class SegmentRepair : IDisposable
     }
 
     /// <summary>
-    /// Puts the copy into the place of the segment. False if the log has changed there meanwhile, or if the transaction index lacks an
-    /// aborted transaction, whose records would look committed: then the log has to be copied as a whole. Throws <see cref="IOException"/>,
-    /// also if the file of the copy lacks what was appended.
+    /// Replaces the corrupt segment with the copy. Returns false if the segment has changed, or its transaction index lacks an aborted
+    /// transaction, whose records would look committed. The whole log must then be copied. Throws <see cref="IOException"/>, also if the
+    /// copy fails verification.
     /// </summary>
     public bool TryFinish()
     {
@@ -116,7 +115,7 @@ public sealed class SegmentRepair : IDisposable
         return _copy.Transactions.Load()?.SequenceEqual(aborted) == true && _log.Swaps.TryReplace([_damaged], _copy);
     }
 
-    /// <summary>Deletes the files, unless they have their place in the log.</summary>
+    /// <summary>Deletes the temporary files, unless they were swapped into the log.</summary>
     public void Dispose()
     {
         _copy.Close();

@@ -16,7 +16,7 @@ public sealed class LogRetention
     /// the log start checkpoint keeps them hidden after a crash. OFFSET_OUT_OF_RANGE above the log end offset; no effect below the log
     /// start offset.
     /// </summary>
-    /// <param name="cause">Null if it only repeats an earlier removal, as a recovery does.</param>
+    /// <param name="cause">The cause to report; null when repeating an earlier removal, as recovery does.</param>
     public ErrorCode AdvanceLogStartOffset(long offset, RemovalCause? cause = null)
     {
         lock (_log.Sync)
@@ -40,7 +40,7 @@ public sealed class LogRetention
     /// Deletes segments by retention and log start offset, but never beyond the high watermark; returns how many. Their files stay under
     /// another name until <see cref="PurgeDeleted"/>.
     /// </summary>
-    /// <param name="isShortOfSpace">A tiered log then keeps no segment that the bucket has.</param>
+    /// <param name="isShortOfSpace">If true, a tiered log deletes its local copies of all uploaded segments.</param>
     public int DeleteOldSegments(long highWatermark, long wallClockMs, bool isShortOfSpace = false)
     {
         for (var deleted = 0; ; )
@@ -52,7 +52,7 @@ public sealed class LogRetention
         }
     }
 
-    /// <summary>Where the log would start after one step of retention by time and size, for an owner that decides itself.</summary>
+    /// <summary>Returns the log start offset that one pass of time and size retention would reach, without deleting anything.</summary>
     public long FirstRetainedOffset(long highWatermark, long wallClockMs)
     {
         lock (_log.Sync)
@@ -71,10 +71,10 @@ public sealed class LogRetention
         }
     }
 
-    /// <summary>Why retention removes the first segment.</summary>
+    /// <summary>Returns whether retention would delete the oldest segment because of time or size.</summary>
     public RemovalCause CauseOfFirst(long wallClockMs) => Describe(1, wallClockMs)[0].Cause;
 
-    /// <summary>A log that is not tiered starts with its first segment. Under the lock.</summary>
+    /// <summary>Advances the log start offset to the first local segment, for a log that is not tiered. Requires the log's lock.</summary>
     internal void ForgetRemotePart()
     {
         _log.CopiedEndOffset = -1;
@@ -110,7 +110,7 @@ public sealed class LogRetention
             _log.CheckUsable();
             var count = CountDeletable(highWatermark, wallClockMs, isShortOfSpace);
 
-            // The segments of a tiered log only leave the disk. Their records stay, or were removed before.
+            // A tiered log deletes only local copies. Their records remain in the object store, or were removed earlier.
             var removals = Describe(_log.Config.IsTiered ? 0 : count, wallClockMs);
             if (count == _log.View.Segments.Length)
             {
@@ -145,7 +145,10 @@ public sealed class LogRetention
         }
     }
 
-    /// <summary>Records below the log start offset were removed earlier, although their segment goes only now.</summary>
+    /// <summary>
+    /// Returns the removal cause and offset range of each of the oldest segments. Excludes records below the log start offset, which were
+    /// removed earlier.
+    /// </summary>
     private List<RecordRemoval> Describe(int segmentCount, long wallClockMs)
     {
         var (view, removals) = (_log.View, new List<RecordRemoval>());
@@ -165,7 +168,8 @@ public sealed class LogRetention
     }
 
     /// <summary>
-    /// The file may date from before the log was tiered, and then need not be durable. A flush needs no space, so it works on a full disk.
+    /// Flushes the leader epoch checkpoint, which may be unflushed if it predates tiering. A flush needs no space, so it works on a full
+    /// disk.
     /// </summary>
     private void SaveEpochs()
     {

@@ -7,15 +7,15 @@ namespace LogCluster.Storage;
 internal sealed class LogTruncation(LocalLog log, JournalLink journal)
 {
     /// <summary>
-    /// Set by the log directory; called without the lock after a truncation lowered the recovery point or the log start offset, before the
-    /// caller can append. With the old checkpoint a recovery would skip the new records, or delete them.
+    /// The log directory's callback for rewriting checkpoints after a truncation lowered the recovery point or log start offset. It runs
+    /// without the lock, before the caller can append. With a stale checkpoint, recovery would skip or delete the new records.
     /// </summary>
     public Action? CheckpointStale { get; set; }
 
     /// <summary>
     /// Durably removes all records from the offset on, and returns the new log end offset. It may be lower than asked for, as a batch that
-    /// contains the offset is removed as a whole. An offset below the first segment empties the log, which then starts there. A
-    /// tiered log then ends at its log start offset instead, so that it gets its producers and epochs from the bucket again.
+    /// contains the offset is removed as a whole. An offset below the first segment empties the log, which then starts there. A tiered log
+    /// then ends at its log start offset instead, so that it gets its producers and epochs from the object store again.
     /// </summary>
     public long TruncateTo(long offset, long wallClockMs)
     {
@@ -42,8 +42,8 @@ internal sealed class LogTruncation(LocalLog log, JournalLink journal)
     }
 
     /// <summary>
-    /// Removes all records from the disk, and continues at an offset up to which the bucket has the log (KIP-405). The epochs and the
-    /// producers are durable before the new segment exists, so a crash leaves either them or an empty log.
+    /// Deletes all local records, and restarts the log at an offset that the remote segments reach (KIP-405). The epochs and producer state
+    /// are durable before the new segment exists, so a crash leaves either them or an empty log.
     /// </summary>
     public void StartBehindRemotePart(long logStartOffset, ReplicaStart start, long wallClockMs)
     {

@@ -1,15 +1,15 @@
 namespace LogCluster.Storage;
 
-/// <summary>Remembers what a log has removed until the node reports it, and the last removal after that. Thread-safe.</summary>
+/// <summary>Collects a log's record removals until the node reports them, and remembers the last reported one. Thread-safe.</summary>
 public sealed class RemovalNotes
 {
-    /// <summary>At most one for each cause, so it stays small in a log whose removals are never taken.</summary>
+    /// <summary>The unreported removals, merged by cause so that the list stays small even if they are never reported.</summary>
     private readonly List<RecordRemoval> _unreported = [];
 
-    /// <summary>The last removal that was taken; null if there was none since the log was opened.</summary>
+    /// <summary>The last removal that <c>Take</c> returned; null if there was none since the log was opened.</summary>
     public RecordRemoval? Last { get; private set; }
 
-    /// <summary>Does nothing for an empty range.</summary>
+    /// <summary>Records the removal of an offset range, unless the range is empty.</summary>
     public void Add(RemovalCause cause, long fromOffset, long endOffset)
     {
         if (fromOffset >= endOffset)

@@ -8,12 +8,12 @@ namespace LogCluster.Storage;
 /// </summary>
 internal static class RetentionPolicy
 {
-    /// <summary>A step keeps all files of its segments open for their readers, and appends wait for it.</summary>
+    /// <summary>The maximum number of segments deleted in one step, which opens all their files for readers and blocks appends.</summary>
     public static int SegmentsPerStepMax => Knob.Of(16);
 
     /// <summary>
-    /// How many of the oldest segments one step can delete, but none that reaches above the high watermark. If even the last batch is old
-    /// enough, or below the log start offset, the active segment counts too; the log must then roll first.
+    /// Returns how many of the oldest segments one step may delete, up to the high watermark. The count includes the active segment if all
+    /// its batches are expired or below the log start offset; the log must then roll first.
     /// </summary>
     public static int CountDeletable(LogView view, LogConfig config, long highWatermark, long wallClockMs)
     {
@@ -52,8 +52,8 @@ internal static class RetentionPolicy
     }
 
     /// <summary>
-    /// As <see cref="CountDeletable"/> for a tiered log: the segments that the bucket has and that are beyond the local retention, and
-    /// those below the log start offset. Its leader applies the whole retention by moving that offset.
+    /// The equivalent of <see cref="CountDeletable"/> for a tiered log. Counts uploaded segments beyond local retention, and segments below
+    /// the log start offset. The leader enforces total retention by advancing that offset.
     /// </summary>
     /// <param name="copiedEndOffset">See <see cref="LogTier.CopiedEndOffset"/>.</param>
     public static int CountEvictable(LogView view, TierConfig tier, long copiedEndOffset, long highWatermark, long wallClockMs)
@@ -86,8 +86,8 @@ internal static class RetentionPolicy
     }
 
     /// <summary>
-    /// The newest time of a segment, confirmed by the log: an index has no checksum, and a damaged one must not cause records to be
-    /// deleted.
+    /// Returns a segment's largest timestamp, verified against its batches. The time index has no checksum, and its corruption must not
+    /// cause deletions.
     /// </summary>
     public static long ConfirmedLastUseMs(LogView view, int index)
     {
@@ -118,8 +118,8 @@ internal static class RetentionPolicy
 }
 
 /// <summary>
-/// When a log next needs maintenance; <see cref="Never"/> for what it does not need. Work that is due may still change nothing: the high
-/// watermark may prevent it.
+/// A log's next maintenance deadlines; <see cref="Never"/> for tasks that it does not need. The high watermark may still prevent a due task
+/// from changing anything.
 /// </summary>
 /// <param name="FlushMs">When to flush, by flush.ms or because segments were sealed. On the monotonic clock.</param>
 /// <param name="RetentionMs">When the first segment can be deleted. On the wall clock, like the timestamps of its records.</param>
@@ -137,8 +137,8 @@ public readonly record struct MaintenanceDeadlines(long FlushMs, long RetentionM
 }
 
 /// <summary>
-/// The wait of deleted files for <c>file.delete.delay.ms</c>. It begins when maintenance first looks at it, so the many changes that delete
-/// files need no monotonic clock. Under the lock of its owner.
+/// Tracks <c>file.delete.delay.ms</c> for deleted files. The delay starts at the first maintenance check, so code that deletes files needs
+/// no monotonic clock. Requires its owner's lock.
 /// </summary>
 internal sealed class DeletionDelay(long delayMs)
 {

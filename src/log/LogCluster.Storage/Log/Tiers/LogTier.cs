@@ -4,12 +4,12 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// Joins a log to its segments in the bucket (KIP-405). Thread-safe.
+/// Connects a log to its remote segments in the object store (KIP-405). Thread-safe.
 /// <code>
 /// log start offset        local start offset       copied end offset       log end offset
 ///        |---- only in the bucket ----|---- in both ----|---- only on disk ----|
 /// </code>
-/// Invariant: a segment leaves the disk only below the copied end offset, or below the log start offset.
+/// Invariant: a local segment is deleted only below the copied end offset, or below the log start offset.
 /// </summary>
 public sealed class LogTier
 {
@@ -18,17 +18,17 @@ public sealed class LogTier
 
     internal LogTier(PartitionLog owner, LocalLog log) => (_owner, _log) = (owner, log);
 
-    /// <summary>Null until the node has attached it. Reads of old records are pending until then.</summary>
+    /// <summary>The remote part of the log. Null until the node attaches it; remote reads are pending until then.</summary>
     public IRemoteLog? Remote
     {
         get => _log.Remote;
         set => _log.Remote = value;
     }
 
-    /// <summary>The bucket has all records from the local start offset to below this one; -1 while that is not known.</summary>
+    /// <summary>The offset below which all local records are uploaded; -1 while it is unknown.</summary>
     public long CopiedEndOffset => _log.CopiedEndOffset;
 
-    /// <summary>The size of the segments that the bucket lacks, with the active one.</summary>
+    /// <summary>The size of all segments not yet uploaded, including the active segment.</summary>
     public long UncopiedBytes
     {
         get
@@ -41,7 +41,7 @@ public sealed class LogTier
     /// <summary>The size of the active segment, which must roll before its upload.</summary>
     public long ActiveBytes => _log.View.ActiveSizeBytes;
 
-    /// <summary>The view and the leader epochs of one moment.</summary>
+    /// <summary>Returns a consistent snapshot of the log view, leader epochs and truncation count.</summary>
     public TierSnapshot Snapshot()
     {
         lock (_log.Sync)
@@ -58,7 +58,9 @@ public sealed class LogTier
         }
     }
 
-    /// <summary>Puts epochs before the oldest known one. A log that has lost its file can rebuild only those on its disk.</summary>
+    /// <summary>
+    /// Prepends older leader epochs. A log that lost its epoch checkpoint can itself rebuild only the epochs of its local segments.
+    /// </summary>
     public void RestoreEpochs(TierSnapshot snapshot, IReadOnlyList<EpochStart> earlier)
     {
         lock (_log.Sync)
@@ -76,10 +78,10 @@ public sealed class LogTier
         NextToCopy(_log.View, lastStableOffset, wallClockMs, isUrgent) >= 0;
 
     /// <summary>
-    /// Begins to copy the oldest sealed segment that the bucket lacks, if it ends at or below the last stable offset. Null without one.
-    /// The caller disposes it. Throws <see cref="IOException"/>.
+    /// Opens the oldest sealed segment that is due for upload and ends at or below the last stable offset; null if there is none. The
+    /// caller disposes the result. Throws <see cref="IOException"/>.
     /// </summary>
-    /// <param name="isUrgent">The disk is short of space, so <c>remote.copy.lag.ms</c> and <c>.bytes</c> do not count.</param>
+    /// <param name="isUrgent">True to ignore <c>remote.copy.lag.ms</c> and <c>remote.copy.lag.bytes</c>, because disk space is low.</param>
     public SegmentCopy? BeginCopy(long lastStableOffset, long wallClockMs, bool isUrgent)
     {
         var (view, epochs, _) = Snapshot();
@@ -134,7 +136,7 @@ public sealed class LogTier
     }
 
     /// <summary>
-    /// As <see cref="PartitionLog.FindByTimestamp"/>, on disk and in the bucket. Throws <see cref="IOException"/>, and
+    /// Like <see cref="PartitionLog.FindByTimestamp"/>, but also searches the object store. Throws <see cref="IOException"/> or
     /// <see cref="OperationCanceledException"/>.
     /// </summary>
     public async ValueTask<FoundRecord?> FindByTimestampAsync(long timestampMs, LookupClient? user, CancellationToken cancellation)
@@ -152,7 +154,10 @@ public sealed class LogTier
         }
     }
 
-    /// <summary>As <see cref="PartitionLog.FindMaxTimestamp"/>, on disk and in the bucket. Throws as the search by time does.</summary>
+    /// <summary>
+    /// Like <see cref="PartitionLog.FindMaxTimestamp"/>, but also searches the object store. Throws the same exceptions as
+    /// <c>FindByTimestampAsync</c>.
+    /// </summary>
     public async ValueTask<FoundRecord?> FindMaxTimestampAsync(LookupClient? user, CancellationToken cancellation)
     {
         var local = _owner.FindMaxTimestamp();
@@ -162,8 +167,8 @@ public sealed class LogTier
     }
 
     /// <summary>
-    /// An offset below which all records are older than the timestamp; null if the whole log is. It waits for no download, so in the
-    /// bucket it is only exact to a segment.
+    /// Returns an offset below which all records are older than the timestamp; null if the whole log is older. It downloads nothing, so
+    /// remote results have segment granularity.
     /// </summary>
     public long? FindEndOfOlder(long timestampMs)
     {
@@ -178,5 +183,5 @@ public sealed class LogTier
     private IRemoteLog Attached => Remote ?? throw new IOException($"the remote segments of {_log.Partition} are not known yet");
 }
 
-/// <summary>See <see cref="LogTier.Snapshot"/>.</summary>
+/// <summary>A log's view, leader epochs and truncation count at one instant; see <see cref="LogTier.Snapshot"/>.</summary>
 public sealed record TierSnapshot(LogView View, IReadOnlyList<EpochStart> Epochs, int Truncations);

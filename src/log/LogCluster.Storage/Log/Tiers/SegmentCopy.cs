@@ -7,9 +7,9 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Storage;
 
 /// <summary>
-/// One sealed segment on its way to the bucket. It checks each batch that it hands out, because the copy will be the only one. It also
-/// builds the offset and time indexes again: those on disk have no checksum, and may be too sparse for downloads of a bounded size. Not
-/// thread-safe. It keeps the segment readable until it is disposed.
+/// Reads a sealed segment for upload to the object store. It verifies each batch, because the upload will become the only copy. It also
+/// rebuilds the offset and time indexes: the local ones have no checksum, and may be too sparse for bounded downloads. Not thread-safe. It
+/// leases the segment until it is disposed.
 /// </summary>
 public sealed class SegmentCopy : IDisposable
 {
@@ -26,7 +26,7 @@ public sealed class SegmentCopy : IDisposable
     private long _indexedMs = -1;
     private bool _hasGap;
 
-    /// <summary>Takes over the caller's lease of the segment.</summary>
+    /// <summary>Creates the reader, which takes ownership of the caller's segment lease.</summary>
     internal SegmentCopy(PartitionLog log, LogView view, int index, IReadOnlyList<EpochStart> epochs)
     {
         _segment = view.Segments[index];
@@ -50,7 +50,7 @@ public sealed class SegmentCopy : IDisposable
 
     public int SizeBytes => _segment.SizeBytes;
 
-    /// <summary>The time of the last append if no batch has a timestamp.</summary>
+    /// <summary>The segment's largest timestamp, or the time of its last append if no batch has one.</summary>
     public long MaxTimestampMs { get; }
 
     /// <summary>The leader epochs of the log up to the end of this segment.</summary>
@@ -62,10 +62,10 @@ public sealed class SegmentCopy : IDisposable
     /// <summary>The producer snapshot at the end of the segment.</summary>
     public byte[] Producers { get; }
 
-    /// <summary>Each offset of the segment is in a batch. Valid after the last <see cref="Fill"/>.</summary>
+    /// <summary>True if the segment has no offset gaps. Valid after the last <see cref="Fill"/>.</summary>
     public bool IsGapless => !_hasGap && _checker.NextOffset == EndOffset;
 
-    /// <summary>The offset at which <see cref="Fill"/> has met damage; null if it has not.</summary>
+    /// <summary>The offset at which <see cref="Fill"/> found corruption; null if it found none.</summary>
     public long? DamagedOffset => _checker.IsDamaged ? _checker.NextOffset : null;
 
     /// <summary>Fills the buffer with the next bytes of the segment. Throws <see cref="IOException"/>, also for a damaged batch.</summary>
@@ -115,7 +115,9 @@ public sealed class SegmentCopy : IDisposable
         _times.Advance(TimeIndex.EntryBytes);
     }
 
-    /// <summary>The content of the <c>.index</c>, <c>.timeindex</c> and <c>.txnindex</c> files, after all bytes were handed out.</summary>
+    /// <summary>
+    /// Returns the content of the <c>.index</c>, <c>.timeindex</c> and <c>.txnindex</c> files. Call it after reading the whole segment.
+    /// </summary>
     public (byte[] Offsets, byte[] Times, byte[] Transactions) CompleteIndexes()
     {
         Invariant.Check(_checker.Position == SizeBytes && _rest.IsEmpty);
