@@ -239,7 +239,7 @@ public sealed class S3Store(S3Address location) : IObjectStore
             if (e.StatusCode == HttpStatusCode.Forbidden || e.ErrorCode is "ExpiredToken" or "InvalidToken")
                 _credentials.Value.OnRejected();
 
-            // The text of a refusal may quote the request with its key id, so only the code is passed on.
+            // An error response may quote the request and its key id, so only the error code is passed on.
             throw new IOException($"{location} responded with {e.ErrorCode} ({(int)e.StatusCode})", e);
         }
         catch (Exception e)
