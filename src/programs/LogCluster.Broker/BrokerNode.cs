@@ -28,8 +28,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// One node: a broker, a controller, or both. Started once and stopped once. It runs unchanged in the simulator, because it gets everything
-/// that it needs of the world. Without a factory of meters it measures nothing.
+/// Starts, wires and stops the components of one node: a broker, a controller, or both. It is started and stopped once. The disk, network,
+/// clock and randomness are injected, so it runs unchanged in the simulator. Without a meter factory it records no metrics.
 /// </summary>
 public sealed class BrokerNode(
     NodeConfig config,
@@ -46,7 +46,7 @@ public sealed class BrokerNode(
     private readonly BrokerMetrics? _metrics = meters is null ? null : new BrokerMetrics(meters, time, config.MetricsTopicsMax);
     private readonly NodeLogging _logging = new(logging, LogLevels.From(config), time);
 
-    // The stages of a start, in the order of their creation. Each uses only those above it. StopAsync has an order of its own.
+    // The startup stages, in creation order. Each depends only on those above it. StopAsync uses a different order.
     private NodeAuthentication? _authentication;
     private NodeRuntime? _runtime;
     private NodeStorage? _storage;
@@ -66,10 +66,10 @@ public sealed class BrokerNode(
 
     private ILogger Log => _logging.Of(LogArea.Node);
 
-    /// <summary>The version that the node states. A published binary has a more exact one than its libraries.</summary>
+    /// <summary>The version that the node reports. A released binary sets a more precise version than its libraries have.</summary>
     public string Version { get; init; } = typeof(BrokerNode).Assembly.GetName().Version!.ToString(3);
 
-    /// <summary>HTTP requests may need it before the start.</summary>
+    /// <summary>The node's authorizer. It is created on first use, because HTTP requests may arrive before startup.</summary>
     private Authorizer Authorizer =>
         _authorizer
         ?? LazyInitializer.EnsureInitialized(ref _authorizer, () =>
@@ -78,25 +78,25 @@ public sealed class BrokerNode(
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
-    /// <summary>The definitions and the default user that a broker makes during its start; null for none.</summary>
+    /// <summary>The RabbitMQ definitions and default user that a broker creates at startup; null for none.</summary>
     public Installation? Installation { get; init; }
 
-    /// <summary>Connects to a bucket of S3. A node without it can use only a directory.</summary>
+    /// <summary>Opens an S3 bucket. If null, the node can use only a directory as its object store.</summary>
     public Func<S3Address, IObjectStore>? OpenS3 { get; init; }
 
-    /// <summary>Lets the simulator observe this node, and plant defects in it.</summary>
+    /// <summary>The hooks through which the simulator observes this node and injects bugs.</summary>
     internal NodeProbe Probe { get; init; } = new();
 
-    /// <summary>Lets the simulator look at the partitions; null until the log directories are open.</summary>
+    /// <summary>The node's replicas, for the simulator; null until the log directories are open.</summary>
     internal NodeReplicas? Replicas => _replicas;
 
-    /// <summary>Lets tests call the services for clients; null until the metadata log is open.</summary>
+    /// <summary>The client-facing services, for tests; null until the metadata log is open.</summary>
     internal NodeServices? Services => _services;
 
-    /// <summary>For the simulator, which looks for memory that is never given back.</summary>
+    /// <summary>The node's memory pools, which the simulator checks for leaks.</summary>
     internal NodeBudgets? Budgets => _runtime?.Budgets;
 
-    /// <summary>Exists before the start, because HTTP begins earlier.</summary>
+    /// <summary>The node's authentication. It is created on first use, because the HTTP server starts before the node.</summary>
     public NodeAuthentication Authentication =>
         LazyInitializer.EnsureInitialized(ref _authentication, () => new(config, time, _logging.Of(LogArea.Network), _metrics?.Meter));
 
@@ -108,32 +108,28 @@ public sealed class BrokerNode(
     /// <summary>The log directory that holds the metadata log.</summary>
     public string DataDirectory { get; private set; } = "";
 
-    /// <summary>True while this node leads the metadata quorum. From any thread.</summary>
+    /// <summary>True while this node leads the metadata quorum. Thread-safe.</summary>
     public bool IsActiveController => _quorum?.Raft.IsLeader ?? false;
 
-    /// <summary>The listeners for clients with the addresses in force.</summary>
+    /// <summary>The client listeners and their bound addresses.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses => _service?.Addresses ?? [];
 
-    /// <summary>The AMQP listeners with the addresses in force; none before the start has completed.</summary>
+    /// <summary>The AMQP listeners and their bound addresses; empty until startup completes.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses => _service?.AmqpAddresses ?? [];
 
-    /// <summary>The node is a broker, and below its limit of connections.</summary>
+    /// <summary>True if the node is a broker and is below its connection limit.</summary>
     public bool AcceptsConnections => _service?.AcceptsConnections == true;
 
     /// <summary>Fails when the node cannot continue; never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
-    /// <summary>
-    /// Fails with an <see cref="IOException"/> when a stop waits for a disk that does not respond; never completes otherwise.
-    /// </summary>
+    /// <summary>Fails with an <see cref="IOException"/> if a stalled disk blocks the shutdown; never completes otherwise.</summary>
     public Task StopStuck => _stuck.Task;
 
-    /// <summary>
-    /// Reports on the groups that this node coordinates. Null until the node has started, and on a node that is no broker.
-    /// </summary>
+    /// <summary>Reports on the groups that this node coordinates. Null until startup completes, and on a controller-only node.</summary>
     public GroupReports? Groups => _isStarted ? _service?.Groups : null;
 
-    /// <summary>Why the node should not get work now, a sentence each; empty when it may. From any thread.</summary>
+    /// <summary>The reasons why the node is not ready to serve, one sentence each; empty if it is ready. Thread-safe.</summary>
     public IReadOnlyList<string> ReasonsNotReady
     {
         get
@@ -148,7 +144,7 @@ public sealed class BrokerNode(
             [
                 .. _service?.ReasonOutOfService is { } reason ? [reason] : Array.Empty<string>(),
                 .. _stalls?.Reasons ?? [],
-                // The broker gave up its leaderships. A rolling update that went on now could leave too few replicas in sync.
+                // The broker has resigned its leaderships. Continuing a rolling upgrade now could leave too few in-sync replicas.
                 .. _storage.Full.Select(directory => $"The disk of {directory} is full: its partitions reject writes."),
                 // Other brokers lead the partitions of a directory that failed, and this node serves the rest.
                 .. _replicas
@@ -159,13 +155,13 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// Whether this node may stop now without harm to the cluster. It may until it takes part in the quorum. From any thread.
+    /// Checks whether stopping this node now is safe for the cluster. It always is before the node joins the quorum. Thread-safe.
     /// </summary>
     public Task<StopSafety> CheckStopAsync() => _stopCheck?.RunAsync() ?? Task.FromResult(new StopSafety([], []));
 
     /// <summary>
-    /// Announces that this node will stop, and waits until it may, but at most for <paramref name="limit"/>. Of several such nodes one may
-    /// stop at a time, unless the others can do without all of them. From any thread.
+    /// Announces a planned shutdown, and waits up to <paramref name="limit"/> until it is safe. Waiting nodes stop one at a time, unless
+    /// the cluster can tolerate losing all of them. Thread-safe.
     /// </summary>
     public Task<StopSafety> WaitForStopAsync(TimeSpan limit, CancellationToken aborted) =>
         _stopCheck?.WaitAsync(limit, aborted) ?? CheckStopAsync();
@@ -181,8 +177,8 @@ public sealed class BrokerNode(
         };
 
     /// <summary>
-    /// Returns the configuration with the defaults that a node would use. Throws <see cref="BrokerConfigurationException"/> with one plain
-    /// sentence if the node would not start.
+    /// Validates a configuration, and returns it with the node's defaults applied. Throws <see cref="BrokerConfigurationException"/> with a
+    /// one-sentence message if the node would not start.
     /// </summary>
     public static NodeConfig Check(NodeConfig config, string baseDirectory)
     {
@@ -192,7 +188,7 @@ public sealed class BrokerNode(
         return settings.WithOwnDefaults(config);
     }
 
-    /// <summary>The log of an area, with the levels in force. Thread-safe.</summary>
+    /// <summary>Returns the logger of an area, which uses the current log levels. Thread-safe.</summary>
     public ILogger LogOf(LogArea area) => _logging.Of(area);
 
     /// <summary>Returns the permissions of a caller on an HTTP page. Thread-safe.</summary>
@@ -212,15 +208,17 @@ public sealed class BrokerNode(
     /// <inheritdoc cref="NodeAmqp.CompletePasswordAsync"/>
     public Task CompletePasswordAsync(Caller caller, string password) => _replicas!.Amqp.CompletePasswordAsync(caller, password);
 
-    /// <summary>Updates the metrics that are not counted as things happen. Call it before metrics are read. From any thread.</summary>
+    /// <summary>Updates the sampled metrics. Call it before each scrape. Thread-safe.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;
 
     /// <summary>
-    /// Completes when clients can connect. A relative data directory is below <paramref name="baseDirectory"/>. Throws
-    /// <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain
-    /// sentence when the node cannot start.
+    /// Starts the node, and completes when clients can connect. Relative data directories are resolved against
+    /// <paramref name="baseDirectory"/>. On failure, throws <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or
+    /// <see cref="InvalidDataException"/> with a one-sentence message.
     /// </summary>
-    /// <param name="stop">Ends a start that waits for other nodes. This node then stops cleanly, and the task is cancelled.</param>
+    /// <param name="stop">
+    /// Cancels a startup that is waiting for other nodes. The node then shuts down cleanly, and the task is cancelled.
+    /// </param>
     public async Task StartAsync(string baseDirectory, CancellationToken stop = default)
     {
         var startedAt = time.GetTimestamp();
@@ -261,8 +259,7 @@ public sealed class BrokerNode(
         reserved.KeepReserve();
         // The default of a container image is for new directories only.
         var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.ClusterId : null;
-        // Kafka requires that somebody formats a controller that does not join the voters by itself. An id in the configuration replaces
-        // that.
+        // Kafka requires manual formatting of a controller without auto-join. A configured cluster id replaces that step.
         var discovers =
             storage.IsBlank
             && settings.DiscoversItsCluster
@@ -340,7 +337,8 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// The whole node gives way: its fetchers, its maintenance and its metadata all come to wait for the one stalled disk.
+    /// Handles the result of a disk stall check. The whole node yields its leadership, because its fetchers, maintenance and metadata
+    /// updates all eventually block on one stalled disk.
     /// </summary>
     private void OnDisksWatched(bool isStalled, DirectoryStalls stalls, MetadataQuorum quorum)
     {
@@ -420,9 +418,7 @@ public sealed class BrokerNode(
             ReservedMax = Limits.ConnectionsShare,
         };
 
-    /// <summary>
-    /// Opens the listeners of the controller. Null on a node without a controller, or without a listener for others to reach it.
-    /// </summary>
+    /// <summary>Opens the controller listeners. Returns null if the node is not a controller, or has no controller listener.</summary>
     private ConnectionServer? StartControllerServer(NodeSettings settings, NodeRuntime runtime, KafkaApis apis, MetadataQuorum quorum)
     {
         if (quorum.LocalController is not { } controller || settings.ControllerListeners.Count == 0)
@@ -439,8 +435,8 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// Waits for the start, but ends it when the node fails meanwhile: without its part in the metadata quorum a broker would wait for its
-    /// registration until the timeout.
+    /// Waits for startup, but throws as soon as the node fails. Otherwise a broker whose metadata replica has failed would wait for the
+    /// registration timeout.
     /// </summary>
     private async Task UnlessFailed(Task start)
     {
@@ -520,7 +516,9 @@ public sealed class BrokerNode(
             Log.LogNodeStopped(Self, new Duration(time.GetElapsedTime(startedAt)));
     }
 
-    /// <summary>Cleans up after a start that failed. It leaves the logs as they are, so the next start recovers them.</summary>
+    /// <summary>
+    /// Releases the resources of a failed startup. The logs are not flushed, and are left for the next startup to recover.
+    /// </summary>
     private async Task AbandonAsync()
     {
         _runtime?.Loops.Stop();

@@ -18,12 +18,12 @@ using LogCluster.Rules;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// The last stage of a node that is a broker: its registration with the controller, and its listeners for clients and other brokers.
-/// Started and stopped once.
+/// The last startup stage of a broker: registers with the controller, and opens the client and inter-broker listeners. It is started and
+/// stopped once.
 /// </summary>
 internal sealed class BrokerService : IDisposable
 {
-    /// <summary>How long a stop waits until other brokers have taken over.</summary>
+    /// <summary>How long a controlled shutdown waits for other brokers to take over leadership.</summary>
     private static readonly TimeSpan ControlledShutdownMax = TimeSpan.FromSeconds(30);
 
     private readonly NodeRuntime _runtime;
@@ -94,13 +94,15 @@ internal sealed class BrokerService : IDisposable
 
     public GroupReports Groups { get; }
 
-    /// <summary>True when the controller lets other brokers lead what this one led. From any thread.</summary>
+    /// <summary>True if the controller has fenced this broker, according to the local metadata. Thread-safe.</summary>
     private bool IsFenced => _services.Metadata.Current.Brokers.GetValueOrDefault(_self) is { IsFenced: true };
 
-    /// <summary>Why the cluster sends no clients to this broker, as a sentence; null while it does. From any thread.</summary>
+    /// <summary>
+    /// A sentence that explains why this broker is out of service, such as fencing; null if it is in service. Thread-safe.
+    /// </summary>
     public string? ReasonOutOfService => IsFenced ? IsolationCheck.FencedReason : _isolation.Reason;
 
-    /// <summary>What a start waits for now, as the end of a sentence. From any thread.</summary>
+    /// <summary>A sentence fragment that describes the current startup step, for readiness messages. Thread-safe.</summary>
     public string MissingForStart =>
         _lifecycle.BrokerEpoch < 0
             ? _quorum.Raft.Leader == NodeId.None
@@ -112,19 +114,20 @@ internal sealed class BrokerService : IDisposable
                     ? "it is waiting for the controller to unfence this broker"
                     : "it is preparing its listeners";
 
-    /// <summary>The listeners with the addresses in force; none before this broker is registered.</summary>
+    /// <summary>The Kafka listeners and their bound addresses; empty until this broker is registered.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
 
-    /// <summary>The same for AMQP, once the controller has unfenced this broker.</summary>
+    /// <summary>The AMQP listeners and their bound addresses; empty until the controller has unfenced this broker.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses { get; private set; } = [];
 
     /// <inheritdoc cref="ConnectionServer.HasRoom"/>
     public bool AcceptsConnections => _server.HasRoom;
 
     /// <summary>
-    /// Completes when the controller has unfenced this broker. Throws as <see cref="BrokerLifecycle.RegisterAsync"/> does.
+    /// Registers the broker, opens its listeners, and waits until it is unfenced. Throws the exceptions of
+    /// <see cref="BrokerLifecycle.RegisterAsync"/>.
     /// </summary>
-    /// <param name="installation">Comes before the listeners for AMQP, so their first client finds it.</param>
+    /// <param name="installation">The definitions to install before the AMQP listeners open, so that the first client finds them.</param>
     public async Task StartAsync(
         NodeSettings settings,
         ProcessLimits limits,
@@ -181,12 +184,12 @@ internal sealed class BrokerService : IDisposable
         AmqpAddresses = [.. settings.AmqpListeners.Select(listener => (listener.Name, ListenForAmqp(listener)))];
     }
 
-    /// <summary>Has the controller hear at once what the next heartbeat says. From any thread.</summary>
+    /// <summary>Sends the next heartbeat immediately, to report a state change to the controller. Thread-safe.</summary>
     public void NotifyController() => _lifecycle.SendSoon();
 
     /// <summary>
-    /// While a disk is stalled, the controller fences this broker, unless no other one could take over. Clients are turned away, because
-    /// the metadata here may still name this broker as their leader. Waits for no disk.
+    /// Requests fencing while a disk is stalled, unless no other broker could take over. Also suspends the client listeners, because the
+    /// local metadata may still name this broker as leader. Never blocks on disk I/O.
     /// </summary>
     public void GiveWay(bool isStalled)
     {
@@ -199,7 +202,10 @@ internal sealed class BrokerService : IDisposable
         _services.Listeners.Suspend(givesWay ? "a disk of this node does not respond" : null);
     }
 
-    /// <summary>Hands over what this broker leads, while it still answers its clients. The last broker keeps its partitions.</summary>
+    /// <summary>
+    /// Performs a controlled shutdown: transfers partition leadership while still serving clients. A cluster's only broker retains its
+    /// partitions.
+    /// </summary>
     public async Task LeaveAsync()
     {
         await _replicas.DrainAsync();
@@ -232,7 +238,7 @@ internal sealed class BrokerService : IDisposable
         return _lifecycle.EpochForShutdownMarker;
     }
 
-    /// <summary>Ends the heartbeats.</summary>
+    /// <summary>Stops the heartbeats and the background monitors.</summary>
     public void Dispose()
     {
         _lifecycle.Dispose();
@@ -299,7 +305,10 @@ internal sealed class BrokerService : IDisposable
             Failpoints = _replicas.Amqp.Failpoints,
         };
 
-    /// <summary>The overrides may have names, and the metadata loader must not wait for a name server.</summary>
+    /// <summary>
+    /// Applies the connection limits. It is asynchronous because overrides may contain host names, and the metadata loader must not wait
+    /// for DNS.
+    /// </summary>
     private async Task SetConnectionsMaxAsync(NodeConfig current, ProcessLimits limits)
     {
         using var turn = await _limitsTurn.AcquireAsync();

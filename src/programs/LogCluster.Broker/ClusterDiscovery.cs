@@ -11,10 +11,10 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// Finds the cluster of a node with blank directories, which then needs no formatting by an operator. The node asks every server of
-/// <c>controller.quorum.bootstrap.servers</c>. If one of them has a cluster, the node joins it. If all of them are blank, the one with the
-/// lowest id creates a new cluster, and the others join that. While a server does not respond, no cluster is created: that server may have
-/// the data of the existing one. Decision 0013 has the reasons. Used once, before a node formats its directories.
+/// Finds or creates the cluster for an unformatted node, so that no manual formatting is needed (decision 0013). It queries all of
+/// <c>controller.quorum.bootstrap.servers</c>, and joins an existing cluster if any server has one. If all are unformatted, the one with
+/// the lowest id creates a cluster, which the others join. No cluster is created while a server is unreachable, because it may have
+/// existing data. Runs once, before the node formats its directories.
 /// </summary>
 internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings settings, Authorizer authorizer)
 {
@@ -28,13 +28,14 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
 
     private readonly ILogger _logger = runtime.Logging.Of(LogArea.Node);
 
-    /// <summary>What the node waits for, as a sentence; null while it does not wait. From any thread.</summary>
+    /// <summary>A sentence that explains why discovery is waiting; null if it is not. Thread-safe.</summary>
     public string? WaitReason { get; private set; }
 
     /// <summary>
-    /// Completes when this node has a cluster. Throws <see cref="InvalidDataException"/> with one plain sentence if that can never be.
+    /// Polls the bootstrap servers until this node can join or create a cluster. Throws <see cref="InvalidDataException"/> with a
+    /// one-sentence message if they belong to different clusters.
     /// </summary>
-    /// <param name="limits">For the connections of other blank nodes.</param>
+    /// <param name="limits">The limits for connections from other unformatted nodes.</param>
     public async Task<DiscoveredCluster> RunAsync(ConnectionLimits limits)
     {
         var server = runtime.Serve(new ApiTable([new BlankControllerHandler(settings.Self)], authorizer, metrics: null), limits);
@@ -96,8 +97,8 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
         }
     }
 
-    /// <summary>The cluster of this node, or a sentence with the reason to wait.</summary>
-    /// <param name="self">None if this node only joins.</param>
+    /// <summary>Decides from the responses whether to join or create a cluster, or returns the reason to wait.</summary>
+    /// <param name="self">This node's id, or <c>NodeId.None</c> if it must not create a cluster.</param>
     internal static (DiscoveredCluster? Found, string? WaitReason) Decide(IReadOnlyList<ControllerResponse> responses, NodeId self)
     {
         var members = responses.Where(response => response.ClusterId is { Length: > 0 }).ToList();
@@ -152,7 +153,9 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     )]
     private partial void LogClusterCreated(string controllers);
 
-    /// <summary>DescribeCluster on a controller without a cluster: an empty cluster id, and the controller itself.</summary>
+    /// <summary>
+    /// Handles DescribeCluster on an unformatted controller. The response has an empty cluster id and lists only this controller.
+    /// </summary>
     private sealed class BlankControllerHandler(NodeId self) : ApiHandler<DescribeClusterRequest, DescribeClusterResponse>
     {
         protected override Admission Authorize(DescribeClusterRequest request, RequestContext context) =>
@@ -179,7 +182,7 @@ internal sealed partial class ClusterDiscovery(NodeRuntime runtime, NodeSettings
     }
 }
 
-/// <summary>The cluster that a blank node becomes part of.</summary>
+/// <summary>The cluster that an unformatted node joins or creates.</summary>
 /// <param name="ClusterId">Null if this node creates the cluster and chooses the id.</param>
 internal sealed record DiscoveredCluster(string? ClusterId)
 {
@@ -188,6 +191,6 @@ internal sealed record DiscoveredCluster(string? ClusterId)
 }
 
 /// <summary>The response of one of the bootstrap servers.</summary>
-/// <param name="ClusterId">Null without a response, and empty from a blank controller.</param>
-/// <param name="Node">The id of a blank controller; otherwise none.</param>
+/// <param name="ClusterId">The server's cluster id; empty if it is unformatted, and null without a valid response.</param>
+/// <param name="Node">The id of an unformatted controller; otherwise <c>NodeId.None</c>.</param>
 internal sealed record ControllerResponse(PeerAddress Server, string? ClusterId, NodeId Node);

@@ -17,12 +17,12 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// A step of the start, before the metadata log is opened. That log names the addresses of the cluster. So a copy of a node's disk would
-/// connect to the original cluster, with the identity of one of its nodes. A node counts as a copy if its own addresses and
-/// those of its controllers are all new. It refuses to start, or is restored as a cluster of its own.
+/// Detects at startup, before the metadata log opens, that a node runs on a copy of another node's disk. That log contains the cluster's
+/// addresses, so the copy would otherwise connect to the original cluster and impersonate a node. A node counts as a copy if its own and
+/// its controllers' addresses have all changed. It then fails to start, or is restored as a separate cluster.
 /// </summary>
-/// <param name="source"><see cref="RestoreKey"/>; <see cref="NodeId.None"/> if it is not set.</param>
-/// <param name="hasCopyId">The node's file has <see cref="MetadataImageRecords.CopyIdKey"/>.</param>
+/// <param name="source">The controller to restore from (<see cref="RestoreKey"/>); <see cref="NodeId.None"/> if it is not set.</param>
+/// <param name="hasCopyId">True if the node's configuration file sets <see cref="MetadataImageRecords.CopyIdKey"/>.</param>
 internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings settings, MetaProperties meta, NodeId source, bool hasCopyId)
 {
     public const string RestoreKey = "logcluster.restore.from.controller";
@@ -35,8 +35,8 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     private readonly KnownAddresses _configured = KnownAddresses.Of(settings);
 
     /// <summary>
-    /// Refuses a copy of another node's disk, or restores it under its new addresses. Throws <see cref="InvalidDataException"/> or
-    /// <see cref="IOException"/> with the reason and the way out.
+    /// Rejects a copied disk, or restores it with its new addresses. Throws <see cref="InvalidDataException"/> or <see cref="IOException"/>
+    /// with the cause and the fix.
     /// </summary>
     public void RefuseOrRestore()
     {
@@ -58,11 +58,14 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         }
         catch (IOException fault) when (DiskFull.Is(fault))
         {
-            // A node with a full disk must start. The next start compares with the voters in the log again.
+            // A node with a full disk must start. The next startup compares with the voters in the log again.
         }
     }
 
-    /// <summary>Such a copy has its own quorum. But its followers fetch from each original broker until its copy registers.</summary>
+    /// <summary>
+    /// Rejects a copied disk in a static quorum. The copy has its own quorum, but its followers would fetch from each original broker until
+    /// that broker's copy registers.
+    /// </summary>
     private void RefuseCopyWithStaticVoters(KnownAddresses? former)
     {
         if (former?.HasNothingInCommonWith(_configured) != true || !LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))
@@ -124,7 +127,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
         LogCopyRestored(settings.DataDirectory, source);
     }
 
-    /// <summary>The voters of the cluster that this is a copy of; null if it is none.</summary>
+    /// <summary>Returns the voters of the original cluster, or null if this node is not treated as a copy.</summary>
     private VoterSet? FindOriginal(KnownAddresses? former)
     {
         try
@@ -141,14 +144,14 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
                 || !new KnownAddresses(own, AddressesOf(voters)).HasNothingInCommonWith(_configured)
             )
                 return null;
-            // A cluster of one node knows no other node, so its copy can do harm only in a bucket.
+            // A single-node cluster has no peers, so its copy can cause harm only in the object store.
             var image = StoppedMetadata.Read(log, snapshots);
             var isOnlyNode = voters.Keys.Select(voter => voter.Id).Concat(image.Brokers.Keys).All(node => node == settings.Self);
             return isOnlyNode && (hasCopyId || !image.Configs.Values.Any(TopicConfigs.IsTiered)) ? null : voters;
         }
         catch (InvalidDataException) when (former is null)
         {
-            // Nothing points to a copy, and the quorum knows what to do with a damaged log.
+            // Nothing indicates a copy, and the quorum's own recovery handles a corrupt log.
             return null;
         }
     }
@@ -156,7 +159,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     private static List<string> AddressesOf(VoterSet voters) =>
         [.. voters.Voters.SelectMany(voter => voter.Endpoints).Select(endpoint => KnownAddresses.Name(endpoint.Host, endpoint.Port))];
 
-    /// <summary>Opened as the only copy, so that damage is refused instead of truncated.</summary>
+    /// <summary>Opens the metadata log in a mode that throws on corruption instead of truncating.</summary>
     private PartitionLog OpenLog() =>
         PartitionLog.Open(
             _disk,

@@ -18,15 +18,15 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// Formats the log directories of a node with the files of Kafka's <c>kafka-storage format</c>: the first feature levels, a snapshot with
-/// the first voters if they are given, and last <c>meta.properties</c>. So a directory is formatted completely or not at all. Existing
-/// files stay. A directory that lost its <c>meta.properties</c> is assigned to the node with its data, as in Kafka.
+/// Formats a node's log directories as <c>kafka-storage format</c> does. It writes the initial feature levels, a snapshot with any initial
+/// voters, and finally <c>meta.properties</c>, which makes formatting atomic. Existing files are preserved. As in Kafka, a directory that
+/// lost its <c>meta.properties</c> is assigned to the node together with its data.
 /// </summary>
 public static class DirectoryFormatter
 {
     /// <summary>
-    /// Returns a sentence for each directory. Throws <see cref="BrokerConfigurationException"/> or <see cref="IOException"/> with one plain
-    /// sentence.
+    /// Formats the directories, and returns one status line for each. Throws <see cref="BrokerConfigurationException"/> or
+    /// <see cref="IOException"/> with a one-sentence message.
     /// </summary>
     public static string Format(NodeConfig config, IDisk disk, Random random, string baseDirectory, FormatRequest request)
     {
@@ -148,8 +148,8 @@ public static class DirectoryFormatter
     }
 
     /// <summary>
-    /// Returns the voters that a new directory names. Null if the directory is to name no voters: on brokers, with voters in the
-    /// configuration, and on controllers that join later.
+    /// Returns the initial voter set to write. Null for a static quorum, a controller that joins later, and a broker or single node that
+    /// was given no voters.
     /// </summary>
     private static VoterSet? FirstVoters(NodeSettings settings, FormatRequest request, Random random)
     {
@@ -232,11 +232,11 @@ public static class DirectoryFormatter
     }
 }
 
-/// <summary>The options of a format, as in Kafka's <c>kafka-storage format</c>.</summary>
-/// <param name="ClusterId">The same on every node of the cluster.</param>
-/// <param name="InitialControllers"><c>ID@HOST:PORT:DIRECTORY-ID,...</c>; null when not given.</param>
-/// <param name="IsStandalone">This controller is the only voter at first; others join later.</param>
-/// <param name="HasNoInitialControllers">This controller is no voter at first; it joins later.</param>
+/// <summary>The options for formatting log directories, as in <c>kafka-storage format</c>.</summary>
+/// <param name="ClusterId">The cluster id, which must be the same on every node.</param>
+/// <param name="InitialControllers">The initial voters as <c>ID@HOST:PORT:DIRECTORY-ID,...</c>; null if not given.</param>
+/// <param name="IsStandalone">True if this controller is the only initial voter.</param>
+/// <param name="HasNoInitialControllers">True if this controller is not an initial voter, and joins the quorum later.</param>
 /// <param name="IgnoresFormatted">Accepts directories that are already formatted for this node and cluster.</param>
 public sealed record FormatRequest(
     string ClusterId,
@@ -246,24 +246,22 @@ public sealed record FormatRequest(
     bool IgnoresFormatted = false
 )
 {
-    /// <summary>The release of Kafka whose feature levels a new cluster gets; null when not given.</summary>
+    /// <summary>The Kafka release whose feature levels the new cluster uses; null if not given.</summary>
     public string? ReleaseVersion { get; init; }
 
-    /// <summary>NAME=LEVEL for each feature that gets another level.</summary>
+    /// <summary>The feature level overrides, each as <c>NAME=LEVEL</c>.</summary>
     public IReadOnlyList<string> Features { get; init; } = [];
 
-    /// <summary><c>SCRAM-SHA-256=[name=NAME,password=PASSWORD]</c> for each first user.</summary>
+    /// <summary>The initial SCRAM users, each as <c>SCRAM-SHA-256=[name=NAME,password=PASSWORD]</c>.</summary>
     public IReadOnlyList<string> ScramUsers { get; init; } = [];
 }
 
-/// <summary>
-/// The first voters of a quorum whose log names its voters (KIP-853): <c>ID@HOST:PORT:DIRECTORY-ID</c>, separated by commas.
-/// </summary>
+/// <summary>Parses the initial voters of a dynamic quorum (KIP-853): a comma-separated list of <c>ID@HOST:PORT:DIRECTORY-ID</c>.</summary>
 internal static class InitialControllers
 {
     /// <summary>
     /// Reads a list of voters from the command line. Each voter gets one endpoint, for <paramref name="listener"/>. Throws
-    /// <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// <see cref="BrokerConfigurationException"/> with a one-sentence message.
     /// </summary>
     public static VoterSet Parse(string text, string listener)
     {

@@ -18,7 +18,7 @@ using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker;
 
-/// <summary>Says which of Kafka's APIs a node offers on which listener, and gives each handler what it uses.</summary>
+/// <summary>Creates the Kafka API handlers for the broker and controller listeners, and supplies their dependencies.</summary>
 internal sealed class KafkaApis(
     NodeRuntime runtime,
     NodeSettings settings,
@@ -33,7 +33,7 @@ internal sealed class KafkaApis(
     private readonly MetadataCache _metadata = services.Metadata;
     private readonly AdvertisedListeners _advertised = new(settings, services.Metadata);
 
-    /// <summary>Puts the gateway before the APIs of a broker.</summary>
+    /// <summary>Wraps a broker's API table in the gateway protocol.</summary>
     public GatewayProtocol WithGateway(ApiTable table, GatewayMetrics? metrics)
     {
         if (settings.Gateway.Listeners.Count > 0)
@@ -56,7 +56,7 @@ internal sealed class KafkaApis(
         );
     }
 
-    /// <summary>The handlers on the listeners of a broker, for clients and other brokers.</summary>
+    /// <summary>Creates the handlers for the broker listeners, which serve clients and other brokers.</summary>
     public IReadOnlyList<IApiHandler> ForBroker() =>
         [
             .. OfEveryNode(services.Controller, isController: false),
@@ -72,8 +72,8 @@ internal sealed class KafkaApis(
         ];
 
     /// <summary>
-    /// The handlers on the listeners of a controller, for the quorum, for brokers, and for clients of <c>bootstrap.controllers</c>
-    /// (KIP-919). They ask no other node: only the active controller responds.
+    /// Creates the handlers for the controller listeners, which serve the quorum, brokers, and <c>bootstrap.controllers</c> clients
+    /// (KIP-919). They never forward, so controller requests succeed only on the active controller.
     /// </summary>
     public IReadOnlyList<IApiHandler> ForController(LocalController local)
     {

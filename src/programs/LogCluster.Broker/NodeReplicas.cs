@@ -16,18 +16,18 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// A stage of a node: what follows the cluster's metadata. That is its partitions, their replication and maintenance, and the groups that
-/// it coordinates. Empty until the first image arrives. Started only on a broker; stopped once.
+/// The startup stage that owns the metadata-driven components: partitions, replication, log maintenance and coordinators. It is empty until
+/// the first metadata image arrives. Only a broker starts it, and it is stopped once.
 /// </summary>
 internal sealed partial class NodeReplicas : IDisposable
 {
     private readonly NodeProbe _probe;
     private readonly ILogger _logger;
 
-    /// <summary>A part uses only those before it. So they stop in the opposite order.</summary>
+    /// <summary>The components in dependency order. They stop in reverse order.</summary>
     private readonly INodePart[] _parts;
 
-    /// <summary>Producer ids and replication share this client.</summary>
+    /// <summary>The controller client that producer id allocation and replication share.</summary>
     private ControllerClient? _controller;
 
     public NodeReplicas(
@@ -95,7 +95,7 @@ internal sealed partial class NodeReplicas : IDisposable
 
     public NodeSchemas Schemas { get; }
 
-    /// <summary>Null on a node without a bucket.</summary>
+    /// <summary>The tiered storage component; null if the node has no object store.</summary>
     public NodeTiering? Tiering { get; }
 
     /// <summary>Returns the broker-wide problem of tiered storage, as a clause, or null.</summary>
@@ -108,7 +108,7 @@ internal sealed partial class NodeReplicas : IDisposable
             )
             : Tiering.Problem;
 
-    /// <summary>Brings partitions and groups to the state of the image. Called by the metadata loader.</summary>
+    /// <summary>Applies a metadata image to the partitions and all components. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
@@ -120,7 +120,9 @@ internal sealed partial class NodeReplicas : IDisposable
             part.Apply(coordinated, touched);
     }
 
-    /// <summary>Sets logs aside that the metadata does not know. Called once, before clients can create topics of the same names.</summary>
+    /// <summary>
+    /// Marks the logs that are not in the metadata as strays. Called once, before clients can create topics with the same names.
+    /// </summary>
     public void SetStraysAside()
     {
         foreach (var stray in Partitions.SetStraysAside())
@@ -143,9 +145,7 @@ internal sealed partial class NodeReplicas : IDisposable
             await draining;
     }
 
-    /// <summary>
-    /// Closes the partitions, and ends whatever else a request may wait for: coordinators, other brokers, and the controller.
-    /// </summary>
+    /// <summary>Closes the partitions, and aborts requests that wait for coordinators, other brokers or the controller.</summary>
     public async Task AbortWaitsAsync()
     {
         Partitions.Close();

@@ -18,8 +18,8 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// A stage of a node: the services that work for clients, whatever their protocol. The wiring of a protocol, such as
-/// <see cref="KafkaApis"/>, gives each handler those that it uses. All of them are thread-safe.
+/// The startup stage that creates the protocol-independent client services. A protocol's wiring, such as <see cref="KafkaApis"/>, passes
+/// them to its handlers. All services are thread-safe.
 /// </summary>
 internal sealed class NodeServices
 {
@@ -108,7 +108,7 @@ internal sealed class NodeServices
 
     public Authorizer Authorizer { get; }
 
-    /// <summary>The way to the active controller for the requests of clients.</summary>
+    /// <summary>Forwards client requests to the active controller.</summary>
     public ControllerClient Controller { get; }
 
     public TopicService Topics { get; }
@@ -122,8 +122,8 @@ internal sealed class NodeServices
     public CoordinatorTopic AmqpTopic { get; }
 
     /// <summary>
-    /// Closes after two heartbeat intervals without a response: the session takes longer, so the controller has not fenced this broker
-    /// before.
+    /// Pauses client requests after two heartbeat intervals without a controller response. The session timeout is longer, so the gate
+    /// closes before the broker's session expires.
     /// </summary>
     public FencingGate Gate { get; }
 
@@ -145,6 +145,6 @@ internal sealed class NodeServices
 
     private RecordContext Records { get; }
 
-    /// <summary>The guarded write to any leader, over the connections of this router.</summary>
+    /// <summary>Creates a router for authorized writes to any partition leader, over the connections of <c>router</c>.</summary>
     public ProduceRouter ProduceOver(LeaderRouter router) => new(Records, Produce, router);
 }

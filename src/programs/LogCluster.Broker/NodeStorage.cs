@@ -13,7 +13,9 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker;
 
-/// <summary>A stage of a node: its log directories, open and locked. <see cref="Format"/> completes it. Closed or disposed once.</summary>
+/// <summary>
+/// The startup stage that opens and locks a node's log directories. Call <see cref="Format"/> next. It is closed or disposed once.
+/// </summary>
 internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 {
     private readonly NodeRuntime _runtime;
@@ -59,15 +61,15 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     /// <summary>The log directories whose disk is full.</summary>
     public IReadOnlyList<string> Full => _space.Full;
 
-    /// <summary>The node and cluster that the directories belong to, as the directory of the metadata log says.</summary>
+    /// <summary>The node and cluster identity, from <c>meta.properties</c> in the metadata log directory.</summary>
     public MetaProperties Meta => Directories.Metadata.Meta!;
 
-    /// <summary>True if no directory says to which node and cluster it belongs, and none has data.</summary>
+    /// <summary>True if no directory is formatted or contains logs.</summary>
     public bool IsBlank => Directories.All.All(directory => directory.Meta is null && !directory.HasLogs);
 
     /// <summary>
-    /// Checks, locks and recovers the log directories. Throws <see cref="IOException"/> with one plain sentence; then nothing stays open.
-    /// <see cref="Format"/> comes next.
+    /// Checks, locks and recovers the log directories. Throws <see cref="IOException"/> with a one-sentence message; then nothing stays
+    /// open. <see cref="Format"/> comes next.
     /// </summary>
     /// <param name="opening">Called before each log is opened.</param>
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
@@ -80,8 +82,8 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     }
 
     /// <summary>
-    /// Without <c>log.dirs</c> the data is in ./data, and a service runs in the directory that its usual <c>log.dirs</c> names. So a
-    /// configuration that loses or gains that line would start an empty cluster right beside the data.
+    /// Throws if an empty node would start next to existing data. The default directory is <c>./data</c>, and a service runs inside its
+    /// usual <c>log.dirs</c> directory. Adding or removing that setting therefore shifts the path by one level.
     /// </summary>
     private static void CheckNeighbours(IDisk disk, string directory)
     {
@@ -104,10 +106,10 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 
     /// <summary>
     /// Formats new directories, and checks that the others belong to this node and to one cluster. Throws <see cref="IOException"/> or
-    /// <see cref="InvalidDataException"/> with one plain sentence.
+    /// <see cref="InvalidDataException"/> with a one-sentence message.
     /// </summary>
-    /// <param name="configuredId"><c>logcluster.cluster.id</c>; null where the configuration does not say.</param>
-    /// <param name="discovered">The cluster that a blank node found; null for other nodes.</param>
+    /// <param name="configuredId">The value of <c>logcluster.cluster.id</c>; null if it is not set.</param>
+    /// <param name="discovered">The result of cluster discovery for an unformatted node; otherwise null.</param>
     public void Format(NodeSettings settings, string? configuredId, DiscoveredCluster? discovered)
     {
         foreach (var lost in Directories.All.Where(directory => directory.Meta is null && directory.HasLogs))
@@ -183,7 +185,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     }
 
     /// <summary>
-    /// A change of <c>metadata.log.dir</c> or <c>log.dirs</c> must not leave logs where the node no longer looks for them.
+    /// Throws if a change to <c>metadata.log.dir</c> or <c>log.dirs</c> has left logs in a location that the node no longer uses for them.
     /// </summary>
     private void CheckPlaces(NodeSettings settings)
     {
@@ -215,7 +217,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     /// </summary>
     /// <param name="notifyController">Called after a directory went offline.</param>
     /// <param name="fail">
-    /// Called with one sentence when the directory of the metadata log fails: the node cannot continue without it.
+    /// Called when the metadata log directory or a broker's last log directory fails, so that the node cannot continue.
     /// </param>
     public async Task HandleFailuresAsync(PartitionTable partitions, Action notifyController, Action<Exception> fail)
     {
@@ -255,7 +257,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
         Directories.Close(brokerEpoch);
     }
 
-    /// <summary>Closes everything as it is. The next start recovers the logs.</summary>
+    /// <summary>Closes all logs without flushing. The next startup recovers them.</summary>
     public void Dispose()
     {
         StopLoops();
@@ -299,7 +301,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 
     public void OnUnopened(TopicPartition partition, Exception fault)
     {
-        // An I/O error and damaged data have their own explanation; anything else is a defect of this binary.
+        // I/O errors and corruption have their own messages; any other exception is a bug.
         if (fault is IOException or InvalidDataException)
             LogReplicaUnopened(partition, fault.Message);
         else

@@ -19,10 +19,11 @@ namespace LogCluster.Broker;
 public static class QuorumRecovery
 {
     /// <summary>
-    /// Returns sentences for the operator. Throws <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or
-    /// <see cref="InvalidDataException"/> with one plain sentence, and then has changed nothing.
+    /// Recovers the quorum from this controller, and returns instructions for the operator. If a check fails, it changes nothing and throws
+    /// <see cref="BrokerConfigurationException"/>, <see cref="IOException"/> or <see cref="InvalidDataException"/> with a one-sentence
+    /// message.
     /// </summary>
-    /// <param name="isExecuted">False only describes what this controller has.</param>
+    /// <param name="isExecuted">False for a dry run, which only describes this controller's metadata log.</param>
     public static string Run(NodeConfig config, IDisk disk, string baseDirectory, long wallClockMs, bool isExecuted)
     {
         var settings = SettingsOf(config, baseDirectory);
@@ -76,7 +77,8 @@ public static class QuorumRecovery
     }
 
     /// <summary>
-    /// <c>--follow</c>: prepares any other stopped node. It keeps its records. Returns and throws as <see cref="Run"/> does.
+    /// Implements <c>--follow</c>: prepares another stopped node to fetch the recovered metadata. Its partition data is preserved. Returns
+    /// and throws as <see cref="Run"/> does.
     /// </summary>
     public static string Follow(NodeConfig config, IDisk disk, string baseDirectory, Random random, bool isExecuted)
     {
@@ -91,7 +93,10 @@ public static class QuorumRecovery
         return $"Node {settings.Self} copies the metadata when it starts. Its previous metadata is now in {aside}.";
     }
 
-    /// <summary>The node then copies the metadata from a controller, as a new one does. Returns the new path of the log.</summary>
+    /// <summary>
+    /// Renames the metadata log to a stray directory, and returns its new path. The node then fetches the metadata from a controller, like
+    /// a new node.
+    /// </summary>
     internal static string SetLogAside(IDisk disk, string dataDirectory, Random random)
     {
         var partition = new TopicPartition(LogDirectory.MetadataTopic, 0);

@@ -14,21 +14,27 @@ using LogCluster.Storage.Segments;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// A step of the start, before any log of a partition is opened. On a node without a bucket it refuses logs whose first segments are in
-/// tiered storage (KIP-405). Opening one would serve only its end, and would remove the leader epochs by which a broker finds the rest.
+/// Prevents a node without an object store from opening logs whose oldest segments are in tiered storage (KIP-405). It would serve only
+/// their local segments, and delete the leader epochs needed to find the remote ones. Runs at startup, before any partition log is opened.
 /// </summary>
 internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, NodeConfig config)
 {
     private const string SystemKey = "remote.log.storage.system.enable";
 
-    /// <summary>Kafka creates it in its first log directory when tiered storage is on, and never deletes it. So do we.</summary>
+    /// <summary>
+    /// The directory that shows that tiered storage was used. Like Kafka, a node creates it in its first log directory and never deletes
+    /// it.
+    /// </summary>
     private const string IndexCache = "remote-log-index-cache";
 
     private const int NamedLogsMax = 5;
 
     private readonly IDisk _disk = runtime.Disk;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with the logs and the way out if there is such a log.</summary>
+    /// <summary>
+    /// Throws <see cref="InvalidDataException"/> if logs have remote segments but the node has no object store. The message names the logs
+    /// and the fix.
+    /// </summary>
     public void Refuse()
     {
         if (settings.Bucket is not null)
@@ -53,7 +59,9 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
         );
     }
 
-    /// <summary>Leaves the sign by which a later start without the bucket knows that it must look. Call it after the format.</summary>
+    /// <summary>
+    /// Creates the marker directory that makes a later startup without an object store check for tiered logs. Call it after formatting.
+    /// </summary>
     public void Mark()
     {
         if (settings.Bucket is null)
@@ -98,7 +106,10 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
         return found;
     }
 
-    /// <summary>The checkpoint may lack a young log after a crash, so the first leader epoch counts too.</summary>
+    /// <summary>
+    /// Returns whether a log starts before its first local segment. Also checks the oldest leader epoch, because after a crash the
+    /// checkpoint may lack a new log.
+    /// </summary>
     private bool StartsBeforeItsSegments(string directory, long checkpointedStart)
     {
         try
@@ -118,7 +129,7 @@ internal sealed class TieredLogs(NodeRuntime runtime, NodeSettings settings, Nod
         }
     }
 
-    /// <summary>Null if this node has no metadata that it can read.</summary>
+    /// <summary>Reads the metadata image from the local metadata log; null if the log is missing or corrupt.</summary>
     private MetadataImage? ReadMetadata()
     {
         if (!LogDirectory.HasMetadataLog(_disk, settings.DataDirectory))

@@ -18,13 +18,14 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Broker.Metrics;
 
 /// <summary>
-/// The instruments of a node, by area. Each node has its own factory, so several nodes in one process do not mix. Thread-safe.
+/// A node's metric instruments, grouped by area. Each node has its own meter factory, which separates the metrics of nodes in one process.
+/// Thread-safe.
 /// </summary>
 public sealed class BrokerMetrics
 {
     public const string MeterName = "LogCluster.Broker";
 
-    /// <summary>Seconds, from one round trip to the longest time that consumers usually have to join again.</summary>
+    /// <summary>The histogram buckets for rebalance durations in seconds, from one round trip to the usual rebalance timeout.</summary>
     private static readonly double[] RebalanceBounds = [0.01, 0.1, 0.5, 1, 3, 10, 30, 60, 300];
 
     private readonly Meter _meter;
@@ -116,7 +117,7 @@ public sealed class BrokerMetrics
         );
     }
 
-    /// <summary>Replicas that a quota slows down (KIP-73).</summary>
+    /// <summary>Adds the gauge that shows whether a replication quota is throttling replicas (KIP-73).</summary>
     internal void ObserveThrottling(Func<bool> asLeader, Func<bool> asFollower) =>
         _meter.CreateObservableGauge(
             "logcluster.replication.throttled",
@@ -183,8 +184,8 @@ public sealed class BrokerMetrics
 }
 
 /// <summary>
-/// The groups that this node coordinates. <see cref="RefreshAsync"/> asks their coordinators, as no other thread may read them. At most
-/// <c>logcluster.metrics.groups.max</c> groups have a series. Thread-safe.
+/// Gauges for the groups that this node coordinates. <see cref="RefreshAsync"/> queries the coordinators, because no other thread may read
+/// their state. At most <c>logcluster.metrics.groups.max</c> groups have a time series. Thread-safe.
 /// </summary>
 internal sealed class GroupMetrics
 {

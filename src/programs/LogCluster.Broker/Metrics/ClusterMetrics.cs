@@ -8,8 +8,8 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Broker.Metrics;
 
 /// <summary>
-/// The health of the cluster, as this node sees it. Every node reports brokers and offline partitions from its metadata, so that survivors
-/// still do after a failure: take the maximum. What concerns a partition's replicas is reported by its leader alone: take the sum.
+/// Cluster health metrics from this node's metadata. Every node reports brokers and offline partitions, so that these metrics survive a
+/// node failure; aggregate them with max. Only a partition's leader reports its replica metrics; aggregate those with sum.
 /// </summary>
 internal sealed class ClusterMetrics
 {
@@ -31,7 +31,7 @@ internal sealed class ClusterMetrics
             null,
             "Replicas that joined or left the ISR of partitions that this node leads."
         );
-        // A counter that began with its first event would have no rate that shows the event.
+        // Counters start at zero, because a rate query would otherwise miss their first event.
         CountElections(0, isClean: true);
         CountElections(0, isClean: false);
         CountChanges("join", 0);
@@ -70,7 +70,9 @@ internal sealed class ClusterMetrics
         );
     }
 
-    /// <summary>Counts what has changed for partitions that this node leads now. Called by the metadata loader.</summary>
+    /// <summary>
+    /// Counts the leader elections and ISR changes of the partitions that this node leads. Called by the metadata loader.
+    /// </summary>
     public void OnImage(NodeId self, MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         foreach (var id in touched)
@@ -113,7 +115,9 @@ internal sealed class ClusterMetrics
         ];
     }
 
-    /// <summary>A voter that has never fetched from this leader lacks everything.</summary>
+    /// <summary>
+    /// Returns each quorum replica's lag in records. A voter that has never fetched from this leader lags by the whole log.
+    /// </summary>
     private static IEnumerable<Measurement<long>> QuorumLags(QuorumView view)
     {
         var ends = view.Voters.Keys.Where(voter => voter.Id != view.Leader).ToDictionary(voter => voter.Id, _ => 0L);

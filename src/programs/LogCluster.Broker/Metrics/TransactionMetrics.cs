@@ -4,8 +4,8 @@ using LogCluster.Coordinators.Transactions;
 namespace LogCluster.Broker.Metrics;
 
 /// <summary>
-/// The transactions that this node coordinates. <see cref="RefreshAsync"/> asks their coordinator, as no other thread may read them.
-/// Thread-safe.
+/// Gauges for the transactions that this node coordinates. <see cref="RefreshAsync"/> queries the coordinator, because no other thread may
+/// read its state. Thread-safe.
 /// </summary>
 internal sealed class TransactionMetrics
 {

@@ -11,33 +11,38 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Broker.Parts;
 
 /// <summary>
-/// Something that works on the partitions of a node, such as a coordinator. <see cref="NodeReplicas"/> has the list of all parts, and calls
-/// these methods in the order in which they stand here.
+/// The lifecycle of a node component that works on partitions, such as a coordinator. <see cref="NodeReplicas"/> owns all components, and
+/// calls these methods in the order of their declaration.
 /// </summary>
 internal interface INodePart
 {
-    /// <summary>The partitions have applied a new image. Called by the metadata loader, also before the start.</summary>
+    /// <summary>
+    /// Applies a new metadata image, after the partitions have applied it. Called by the metadata loader, even before <c>Start</c>.
+    /// </summary>
     /// <param name="touched">The topics that changed since the last image.</param>
     void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) { }
 
-    /// <summary>The broker is registered.</summary>
+    /// <summary>Starts the component once the broker is registered.</summary>
     void Start(ControllerClient controller) { }
 
-    /// <summary>A log was created that could not be created before.</summary>
+    /// <summary>Called when a log has been created after an earlier attempt failed.</summary>
     void OnLogRecovered() { }
 
-    /// <summary>A clean stop begins, and the node still leads. Completes work that should not wait for the next start.</summary>
+    /// <summary>
+    /// Finishes work that should not wait for a restart. Called at the start of a clean shutdown, while the node still leads its
+    /// partitions.
+    /// </summary>
     Task DrainAsync() => Task.CompletedTask;
 
-    /// <summary>Ends everything that a request may wait for.</summary>
+    /// <summary>Aborts all operations that requests may be waiting for.</summary>
     Task AbortWaitsAsync() => Task.CompletedTask;
 
-    /// <summary>Stops the part, which then writes to no log. No request is in progress.</summary>
+    /// <summary>Stops the component after all requests have ended. It then writes to no log.</summary>
     Task StopAsync() => Task.CompletedTask;
 }
 
-/// <summary>The things of a node that exist before its parts.</summary>
-/// <param name="Metrics">Null on a node that measures nothing.</param>
+/// <summary>The shared dependencies that each node component receives.</summary>
+/// <param name="Metrics">The node's metrics; null if they are disabled.</param>
 internal sealed record PartEnvironment(
     NodeId Self,
     NodeConfig Config,

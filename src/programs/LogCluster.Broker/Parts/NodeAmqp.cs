@@ -45,8 +45,8 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
 
     QueueDeclaration? IQueueDeclarations.Find(string groupId) => QueueIdOf(groupId) is { } id ? _built?.DeclarationOf(id) : null;
 
-    /// <summary>The services of the broker exist now.</summary>
-    /// <param name="createContext">Gets the router for published messages.</param>
+    /// <summary>Supplies the broker's services once they exist, and builds the queue service if the cluster has an AMQP topology.</summary>
+    /// <param name="createContext">Creates the AMQP context from the router for published messages.</param>
     public void Open(Func<LeaderRouter, AmqpContext> createContext)
     {
         lock (_lock)
@@ -56,7 +56,7 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
         }
     }
 
-    /// <summary>The protocol for a listener. Call <see cref="Open"/> first.</summary>
+    /// <summary>Returns the protocol handler for an AMQP listener. Call <see cref="Open"/> first.</summary>
     public ISessionProtocol Serve() => Require().Serve(new Amqp10Protocol(), new AmqpProtocol());
 
     /// <inheritdoc cref="AmqpNode.ManageAsync"/>
@@ -89,8 +89,8 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
             : Task.CompletedTask;
 
     /// <summary>
-    /// Serves a call of that API for logctl or the console. It starts no AMQP on a node without it. Only a PUT, or listing the virtual
-    /// hosts, creates the topology.
+    /// Serves a RabbitMQ management API call from logctl or the console. It never starts the queue service. Only a PUT, or listing the
+    /// virtual hosts, creates the topology.
     /// </summary>
     private async Task<RpcResult<HttpReply>> ManageForToolAsync(Caller caller, string method, HttpCall call)
     {
@@ -144,13 +144,15 @@ internal sealed class NodeAmqp(PartEnvironment node) : INodePart, IQueueDeclarat
         _routers.ForEach(router => router.Dispose());
     }
 
-    /// <summary>Without a topology there is no queue, whatever a setting says.</summary>
+    /// <summary>
+    /// Returns the id of the declared queue that uses a group, or null. Without an AMQP topology, the group's settings are ignored.
+    /// </summary>
     private string? QueueIdOf(string groupId) =>
         node.Replication.Image is var image && image.FindTopic(SystemTopic.AmqpTopology.Name) is not null
             ? QueueResources.QueueIdOf(new(ConfigResource.GroupType, groupId), image)
             : null;
 
-    /// <summary>Builds the service unless it exists. Call <see cref="Open"/> first.</summary>
+    /// <summary>Returns the queue service, and builds it on first use. Call <see cref="Open"/> first.</summary>
     public QueueNode Require()
     {
         lock (_lock)

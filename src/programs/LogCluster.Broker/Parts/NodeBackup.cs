@@ -12,7 +12,7 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Broker.Parts;
 
 /// <summary>
-/// Backups and restores on a broker. It builds them at their first use, and runs no loop until the backup is on. Thread-safe.
+/// Hosts a broker's backup and restore service. The service is built on first use, and runs no loop until backups are enabled. Thread-safe.
 /// </summary>
 internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObjectStore> connect) : INodePart, IDisposable
 {
@@ -23,12 +23,12 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
     private RpcTable? _table;
     private Task? _rounds;
 
-    /// <summary>The node runs on the thread pool, and not in the simulator or on the scheduler of a test.</summary>
+    /// <summary>True if the node runs on the thread pool, rather than in the simulator or on a test scheduler.</summary>
     private bool _usesPool;
 
     public BackupFailpoints Failpoints => node.Probe.Backup;
 
-    /// <summary>The services of the broker exist now.</summary>
+    /// <summary>Supplies the broker's services once they exist, and registers the backup metrics.</summary>
     public void Open(Func<RepositoryCache, CancellationToken, BackupContext> createContext, Authorizer authorizer)
     {
         _usesPool = SynchronizationContext.Current is null;
@@ -90,7 +90,10 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
         new BackupHandlers(table, () => _service!.Value, () => _usesPool).Register();
     }
 
-    /// <summary>An image follows <see cref="Open"/> in any case: the one that unfences this broker.</summary>
+    /// <summary>
+    /// Starts the backup loop once backups are enabled. At least one image always follows <see cref="Open"/>: the one that unfences this
+    /// broker.
+    /// </summary>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         if (_service is not null && node.Live.Current.BackupUrl is { Length: > 0 } && !_stop.IsCancellationRequested)
@@ -103,7 +106,7 @@ internal sealed class NodeBackup(PartEnvironment node, Func<BucketAddress, IObje
         return Task.CompletedTask;
     }
 
-    /// <summary>Fails all transfers. The stop waits for none: the partitions are closed, so no step can append any more.</summary>
+    /// <summary>Cancels all transfers. Shutdown does not wait for them, because they cannot append to closed partitions.</summary>
     public void Dispose()
     {
         _stop.Cancel();

@@ -6,7 +6,7 @@ using LogCluster.Node.Settings;
 
 namespace LogCluster.Broker.Parts;
 
-/// <summary>The background work on the logs of a node: retention and checkpoints, compaction, and the search for damage.</summary>
+/// <summary>Runs a node's background log maintenance: retention, checkpoints, compaction and corruption scans.</summary>
 internal sealed class NodeMaintenance : INodePart, IDisposable
 {
     private readonly BackgroundLoops _loops;

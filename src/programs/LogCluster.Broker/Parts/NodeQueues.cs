@@ -14,12 +14,11 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;
 
-/// <summary>Share groups on a node: the coordinator of their states, and the queues on the partitions that it leads.</summary>
+/// <summary>Hosts a node's share coordinator, and the share partitions of the partitions that the node leads.</summary>
 internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart, IDisposable
 {
     /// <summary>
-    /// The timeout of requests to other brokers. It is longer than another broker waits for its replicas, so that its response says what
-    /// happened.
+    /// The inter-broker request timeout. It exceeds the remote broker's replication timeout, so that the caller receives the actual result.
     /// </summary>
     public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
@@ -95,7 +94,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
         }
         catch (IOException)
         {
-            // The log directory deals with its fault, and the next round tries again.
+            // The log directory deals with its fault, and the next round retries.
         }
     }
 

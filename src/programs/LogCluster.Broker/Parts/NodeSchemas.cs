@@ -14,7 +14,7 @@ using LogCluster.SchemaRegistry.Log;
 namespace LogCluster.Broker.Parts;
 
 /// <summary>
-/// The schema registry of a node. It is built only if it is on, or when a topic demands schemas, which another registry may write.
+/// Hosts a node's schema registry. It is built only if it is enabled, or if a topic requires schemas, which an external registry may write.
 /// Thread-safe.
 /// </summary>
 internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuard, IDisposable
@@ -29,8 +29,8 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
 
     public RegistryService Built => _built ?? Build();
 
-    /// <summary>The services of the node exist now.</summary>
-    /// <param name="createContext">Gets the routers for reads and for calls.</param>
+    /// <summary>Supplies the node's services once they exist, and builds the registry if it is enabled.</summary>
+    /// <param name="createContext">Creates the registry context from the routers for topic reads and forwarded calls.</param>
     public void Open(Func<LeaderRouter, LeaderRouter, RegistryContext> createContext)
     {
         _createContext = createContext;
@@ -60,7 +60,7 @@ internal sealed class NodeSchemas(PartEnvironment node) : INodePart, ISchemaGuar
         }
     }
 
-    /// <summary>The reply has status 0 while the registry is off.</summary>
+    /// <summary>Serves a schema registry call. The reply has status 0 if the registry is disabled.</summary>
     public async Task<RegistryReply> ServeAsync(Caller caller, RegistryCall call, bool isForwarded)
     {
         try

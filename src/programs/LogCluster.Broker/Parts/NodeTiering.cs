@@ -17,7 +17,7 @@ using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Parts;
 
-/// <summary>Tiered storage on a node with a bucket. It owns the store. <see cref="Open"/> comes before the first image.</summary>
+/// <summary>Hosts tiered storage on a node, and owns its object store. Call <see cref="Open"/> before the first metadata image.</summary>
 internal sealed class NodeTiering : INodePart, IDisposable
 {
     private readonly PartEnvironment _node;
@@ -42,7 +42,9 @@ internal sealed class NodeTiering : INodePart, IDisposable
         );
     }
 
-    /// <param name="isOnlyNode">No other node is configured, so the list of segments gets no more replicas than there are brokers.</param>
+    /// <param name="isOnlyNode">
+    /// True if no other node is configured. The remote log metadata topic's replication factor is then capped at the broker count.
+    /// </param>
     public void Open(
         Func<LeaderRouter, ProduceRouter> produceOver,
         TopicService topics,
@@ -86,7 +88,10 @@ internal sealed class NodeTiering : INodePart, IDisposable
 
     public void UploadEarly(UploadEarlyRequest request) => _manager.UploadEarly(request);
 
-    /// <summary>All tiered partitions of a new cluster ask at once, and share one request.</summary>
+    /// <summary>
+    /// Returns the remote log metadata topic, and creates it if needed. Concurrent callers, such as all tiered partitions of a new cluster,
+    /// share one request.
+    /// </summary>
     private async Task<TopicImage?> FindOrCreateTopicAsync(TopicService topics, bool isOnlyNode)
     {
         Task creation;
@@ -147,7 +152,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
         _store.Dispose();
     }
 
-    /// <summary>Ends the loops, and fails all calls of the bucket and of other brokers.</summary>
+    /// <summary>Stops the loops, and fails all calls to the object store and to other brokers.</summary>
     public void Dispose()
     {
         _manager?.Stop();

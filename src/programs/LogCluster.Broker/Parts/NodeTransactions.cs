@@ -11,12 +11,11 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Parts;
 
-/// <summary>Transactions on a node: their coordinator, their markers, the verification of partitions, and producer ids.</summary>
+/// <summary>Hosts a node's transaction coordinator, marker writer, partition verifier and producer id pool.</summary>
 internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext, INodePart, IDisposable
 {
     /// <summary>
-    /// The timeout of requests to other brokers. It is longer than another broker waits for its replicas, so that its response says what
-    /// happened.
+    /// The inter-broker request timeout. It exceeds the remote broker's replication timeout, so that the caller receives the actual result.
     /// </summary>
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
