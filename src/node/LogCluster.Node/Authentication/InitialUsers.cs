@@ -9,14 +9,14 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Node.Authentication;
 
-/// <summary>The SCRAM users with which a new cluster begins, in the notation of <c>--add-scram</c> (KIP-900).</summary>
+/// <summary>Parses the initial SCRAM users of a new cluster, which use the <c>--add-scram</c> syntax (KIP-900).</summary>
 public static partial class InitialUsers
 {
     public const string Key = "logcluster.initial.scram.users";
 
     /// <summary>
-    /// Reads the first users of a cluster, and returns the records of their credentials. Throws <see cref="BrokerConfigurationException"/>
-    /// with one plain sentence, which quotes nothing of the text.
+    /// Parses the initial users and returns their credential records. Invalid text throws <see cref="BrokerConfigurationException"/> with a
+    /// one-sentence message that never quotes the text.
     /// </summary>
     /// <param name="text">Entries, separated by semicolons, commas or white space.</param>
     public static List<IMetadataRecord> Parse(string? text, string source)

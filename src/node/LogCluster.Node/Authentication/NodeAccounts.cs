@@ -4,11 +4,11 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Node.Authentication;
 
-/// <summary>The users and delegation tokens of the metadata, for SCRAM. Thread-safe.</summary>
+/// <summary>Looks up users and delegation tokens in the cluster metadata for SCRAM authentication. Thread-safe.</summary>
 /// <param name="tokenSecret"><c>delegation.token.secret.key</c>; null if tokens are off.</param>
 /// <param name="own">
-/// On a listener of controllers, the login of this node itself. It overrides the metadata, which controllers have only after they
-/// have authenticated to each other.
+/// On a controller listener, this node's own credentials. They override the metadata, because controllers receive the metadata only after
+/// they have authenticated to each other.
 /// </param>
 internal sealed class NodeAccounts(Func<CredentialsImage> credentials, string? tokenSecret, SaslLogin? own) : IScramAccounts
 {

@@ -16,8 +16,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Authentication;
 
 /// <summary>
-/// TLS and SASL of one node: what its listeners ask for, and what it shows to other nodes. Plain listeners touch no cryptography. One
-/// thread at a time opens it; the rest is thread-safe.
+/// Sets up TLS and SASL for a node: the authentication that its listeners require, and the credentials that it presents to other nodes.
+/// Plaintext listeners use no cryptography. Only one thread at a time may call the Open methods; the rest is thread-safe.
 /// </summary>
 public sealed class NodeAuthentication
 {
@@ -26,7 +26,7 @@ public sealed class NodeAuthentication
 
     private const string ClientAuthKey = "ssl.client.auth";
 
-    /// <summary>The memory for the large frames of all connections to one listener that have not authenticated.</summary>
+    /// <summary>The memory limit for large frames, shared by all unauthenticated connections to one listener.</summary>
     private const long LoginBytesMax = 8 << 20;
 
     private readonly SecuritySettings _settings;
@@ -70,10 +70,10 @@ public sealed class NodeAuthentication
     /// <summary>True if a listener has SASL.</summary>
     public bool HasUsers => _listeners.Values.Any(listener => listener?.Sasl is not null);
 
-    /// <summary>True if the users of the metadata can authenticate on some listener.</summary>
+    /// <summary>Whether any listener accepts the SCRAM users stored in the cluster metadata.</summary>
     public bool HasScram => _listeners.Values.Any(listener => listener?.Sasl?.HasScram == true);
 
-    /// <summary>For each listener with a certificate, when that or a link of its chain expires.</summary>
+    /// <summary>The earliest expiry time in the certificate chain of each listener that has a certificate.</summary>
     public IEnumerable<(string Listener, DateTimeOffset ExpiresAt)> CertificateExpiries =>
         from context in _contexts
         let expiry = context.Value.ExpiresAt
@@ -90,13 +90,13 @@ public sealed class NodeAuthentication
     public TlsServer OpenHttps() => Explained(HttpListener, () =>
         {
             var (settings, context) = (_settings.OfListener(HttpListener), ContextOf(HttpListener));
-            // Probes have no certificate, so the value for all listeners only makes this one ask.
+            // Health probes have no certificate, so the node-wide setting only makes this listener request one, never require it.
             var implied = context.HasTrustStore && settings.SslClientAuth is not "none" ? "requested" : null;
             return new TlsServer(context, settings, settings.Prefixed(ClientAuthKey) ?? implied);
         });
 
-    /// <summary>Checks a password against the users of all listeners. A refusal is reported, and delayed.</summary>
-    /// <param name="aborted">Ends the wait for the check with a refusal.</param>
+    /// <summary>Authenticates an HTTP user against the users of all listeners. A failure is reported, and its result is delayed.</summary>
+    /// <param name="aborted">Cancels the wait for the password check, which rejects the user.</param>
     public async Task<LoginOutcome> LogInOverHttpAsync(PeerAddress remote, string user, string password, CancellationToken aborted)
     {
         var servers = _listeners.Values.Select(listener => listener?.Sasl).OfType<SaslServer>().ToList();
@@ -130,7 +130,7 @@ public sealed class NodeAuthentication
 
     public bool HasTls(string listener) => _listeners[listener]?.Tls is not null;
 
-    /// <summary>Whether the listener asks for neither a login nor a certificate.</summary>
+    /// <summary>Returns whether the listener accepts anonymous clients: it requires neither SASL nor a client certificate.</summary>
     public bool AdmitsStrangers(string listener) => _listeners[listener] is not { AdmitsStrangers: false };
 
     /// <inheritdoc cref="SaslServer.PasswordMechanisms"/>
@@ -140,8 +140,8 @@ public sealed class NodeAuthentication
     public OAuthServer? OAuthOf(string listener) => _listeners[listener]?.Sasl?.OAuth;
 
     /// <summary>
-    /// How somebody else connects to a listener from inside this process. It never shows the node's certificate, which may be a super
-    /// user's.
+    /// Returns the security settings with which an in-process client connects to a listener on behalf of a user. The client never presents
+    /// the node's certificate, which may belong to a super user.
     /// </summary>
     public ClientSecurity AsClientOf(string listener, SaslLogin? login)
     {
@@ -151,8 +151,8 @@ public sealed class NodeAuthentication
     }
 
     /// <summary>
-    /// The address at which this process reaches a listener, and the one by which it names it. With TLS that must be the advertised one,
-    /// which the certificate has.
+    /// Returns the address that this process connects to for one of its listeners, and the address that it uses as the server name. With
+    /// TLS, the name must be the advertised address, because the certificate contains it.
     /// </summary>
     public (PeerAddress Local, PeerAddress Named) OwnAddressOf(string listener, PeerAddress bound)
     {
@@ -163,6 +163,7 @@ public sealed class NodeAuthentication
         return (local, advertised.NamesHost ? advertised.Address : local with { Host = "localhost" });
     }
 
+    /// <summary>Counts and logs a failed TLS handshake or authentication attempt.</summary>
     /// <param name="knownUser">The existing user whose password the client has tried.</param>
     public void ReportRefusal(string listener, PeerAddress remote, string reason, string? knownUser = null)
     {
@@ -185,8 +186,8 @@ public sealed class NodeAuthentication
         }
         catch (BrokerConfigurationException e) when (!node.IsBroker || node.Quorum.IsAlone)
         {
-            // A lone node calls no broker, and a controller only after a recovery of the quorum. Kafka's files have no authentication for
-            // that.
+            // A single node never calls a broker, and a controller does so only after a quorum recovery. Kafka configuration files contain
+            // no credentials for these cases.
             if (!node.IsBroker)
                 _logger.LogOwnLoginFailed(node.InterBrokerListener, e.Message);
         }
@@ -203,7 +204,8 @@ public sealed class NodeAuthentication
     private TimeSpan RefusalDelay => _settings.ConnectionFailedAuthenticationDelay;
 
     /// <summary>
-    /// Returns the HTTP listener if strangers can read all its pages. Without an authorizer the pages ask for no authentication.
+    /// Returns the HTTP listener's address if anonymous remote clients can read all its pages. Without an authorizer, the pages require no
+    /// authentication.
     /// </summary>
     private string[] UnguardedHttp()
     {
@@ -241,7 +243,7 @@ public sealed class NodeAuthentication
         };
     }
 
-    /// <summary>With SASL only the listener's own value counts (KIP-684).</summary>
+    /// <summary>Returns a listener's <c>ssl.client.auth</c>. A SASL listener uses only the listener-prefixed setting (KIP-684).</summary>
     private string? ClientAuthOf(NodeSettings node, string listener)
     {
         var settings = _settings.OfListener(listener);
@@ -276,7 +278,9 @@ public sealed class NodeAuthentication
     private bool IsBetweenNodes(string listener) =>
         _node is { } node && (listener == node.InterBrokerListener || node.Quorum.ListenerNames.Contains(listener, StringComparer.Ordinal));
 
-    /// <summary>A listener for clients may have another certificate than the one with which the nodes authenticate.</summary>
+    /// <summary>
+    /// Returns the TLS context with which nodes authenticate to each other. A client listener may use a different certificate.
+    /// </summary>
     private TlsContext NodeContextFor(string listener) =>
         !IsBetweenNodes(listener) && _node is { } node && _contexts.TryGetValue(node.InterBrokerListener, out var ofNodes)
             ? ofNodes

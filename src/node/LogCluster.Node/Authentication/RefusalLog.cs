@@ -6,15 +6,15 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Authentication;
 
 /// <summary>
-/// Logs refused handshakes and authentication. A guess at an existing user counts for that user, and all else for its address. So no noise
-/// can hide which users are under attack. Thread-safe.
+/// Logs failed handshakes and authentication attempts, with rate limits. Failures for an existing user are limited per user, and all others
+/// per address, so noise cannot hide which users are under attack. Thread-safe.
 /// </summary>
 internal sealed partial class RefusalLog(ILogger logger, TimeProvider time)
 {
     private const int AddressesMax = 100;
     private const int LinesMax = 10;
 
-    /// <summary>Strangers cannot invent these owners, so their number needs no limit.</summary>
+    /// <summary>The per-user rate limiter. Attackers cannot invent existing users, so the number of keys is unlimited.</summary>
     private readonly LogRateLimiter<(string, string, string)> _ofUsers = new(int.MaxValue, LinesMax, time, (count, user) =>
         LogManyRefusals(logger, count, $"User:{user}")
     );

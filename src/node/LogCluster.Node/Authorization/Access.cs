@@ -47,6 +47,7 @@ public readonly struct Access
     private readonly Caller _caller;
     private readonly string _request;
 
+    /// <summary>Creates the authorization context for one request.</summary>
     /// <param name="request">The API or the page, for the audit log.</param>
     public Access(Authorizer authorizer, Caller caller, string request)
     {
@@ -54,7 +55,7 @@ public readonly struct Access
         IsUnlimited = authorizer.Policy?.SuperUsers.Contains(caller.Principal) != false;
     }
 
-    /// <summary>The node has no authorizer, or the caller is a super user.</summary>
+    /// <summary>Whether every operation is allowed, because the node has no authorizer or the caller is a super user.</summary>
     public bool IsUnlimited { get; }
 
     /// <summary>
@@ -90,8 +91,9 @@ public readonly struct Access
     }
 
     /// <summary>
-    /// Checks an operation on a topic that a request names by name or by id. An unknown id fails here, because its topic could appear
-    /// before the handler looks. Clients need UNKNOWN_TOPIC_ID to retry, but a caller without any topic does not learn which ids exist.
+    /// Checks an operation on a topic identified by name or id; returns null if it is allowed. An unknown id fails here, because the topic
+    /// could appear before the handler looks it up. Clients need UNKNOWN_TOPIC_ID to retry, but a caller that may describe no topic does
+    /// not learn which ids exist.
     /// </summary>
     public Fault? CheckTopic(AclOperation operation, bool byId, Uuid id, string? name)
     {
@@ -104,11 +106,15 @@ public readonly struct Access
             : Check(operation, Resource.Topic(id.ToString())) ?? UnknownTopicId;
     }
 
-    /// <summary>The permission to create topics may be given for the whole cluster (KIP-277).</summary>
+    /// <summary>
+    /// Checks the permission to create a topic, granted on the topic or the cluster (KIP-277); returns null if it is allowed.
+    /// </summary>
     public Fault? CheckCreation(string topic) =>
         Allows(AclOperation.Create, Resource.Cluster) ? null : Check(AclOperation.Create, Resource.Topic(topic));
 
-    /// <summary>The allowed operations on a topic, a group or the cluster, as bits by their numbers (KIP-430).</summary>
+    /// <summary>
+    /// Returns the authorized operations on a topic, group or cluster, as a bit field indexed by operation code (KIP-430).
+    /// </summary>
     public int OperationsOn(Resource resource)
     {
         var operations = resource.Type switch
@@ -131,7 +137,10 @@ public readonly struct Access
             ExchangeSource.Parse(settings.FindLast(setting => setting.Key == ExchangeSource.Key).Value)
         );
 
-    /// <summary>The same for values that a resource gets. While this node does not know an exchange, it cannot know its source.</summary>
+    /// <summary>
+    /// Checks the permissions for the <c>StandingWork</c> in the new settings of an existing resource. A topic that this node does not know
+    /// yet is rejected, because it could be an exchange with an unknown source.
+    /// </summary>
     public Fault? CheckAddedWork(ConfigResource resource, List<(string Key, string? Value)> settings)
     {
         if (IsUnlimited || !settings.Exists(setting => StandingWork.TopicsOf(setting.Key, setting.Value).Any()))
@@ -141,7 +150,9 @@ public readonly struct Access
             ?? (resource.Type == ConfigResource.TopicType && image?.FindTopic(resource.Name) is null ? Fault.UnknownTopic : null);
     }
 
-    /// <summary>Says which of these permissions the caller lacks, as a clause; null if it has all.</summary>
+    /// <summary>
+    /// Describes the first of these permissions that the caller lacks, as a clause for a message; null if it has them all.
+    /// </summary>
     public string? FindDenial(IEnumerable<TopicPermission> permissions, bool isAudited)
     {
         foreach (var (operation, name) in permissions)
@@ -181,7 +192,9 @@ public readonly struct Access
         return null;
     }
 
-    /// <summary>True if an ACL of this user names a host, and could let it do more from another one. So no proxy may act for it.</summary>
+    /// <summary>
+    /// Returns whether a host-specific ACL could give this user more permissions from another host. If so, no proxy may act for the user.
+    /// </summary>
     public bool MayDoMoreElsewhere()
     {
         if (IsUnlimited)

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Authorization;
 
 /// <summary>
-/// Writes a line for each change and each denial. Clients retry, so the same denial gets one line a minute; the metric counts them all.
-/// Thread-safe.
+/// Logs administrative changes and authorization denials. Because clients retry, identical denials are logged once per minute; the metric
+/// counts them all. Thread-safe.
 /// </summary>
 public sealed partial class AuditLog(ILogger logger, TimeProvider time, Counter<long>? denials)
 {

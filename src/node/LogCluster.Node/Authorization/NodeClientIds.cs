@@ -1,8 +1,8 @@
 namespace LogCluster.Node.Authorization;
 
 /// <summary>
-/// Recognises the client ids that nodes use among themselves, ours and Kafka's. It guards against accidents, and the authorizer against
-/// liars.
+/// Recognizes the client ids that LogCluster and Kafka nodes use for internal requests. This check only prevents accidents; the authorizer
+/// protects against spoofed ids.
 /// </summary>
 public static class NodeClientIds
 {
@@ -32,7 +32,10 @@ public static class NodeClientIds
         "stop check-",
     ];
 
-    /// <summary>The id of the node follows the prefix. Kafka's brokers name themselves to a controller by that id alone.</summary>
+    /// <summary>
+    /// Returns whether a client id is a known prefix followed by a node id. A bare node id also matches, because Kafka brokers send that to
+    /// controllers.
+    /// </summary>
     public static bool Contains(string? clientId) =>
         clientId.AsSpan().IndexOfAnyInRange('0', '9') switch
         {

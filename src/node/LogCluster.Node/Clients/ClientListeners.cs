@@ -8,19 +8,21 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.Node.Clients;
 
 /// <summary>
-/// Serves the clients of every protocol, with the guards of connections around them: the login of the listener, the number and rate of
-/// connections, the <see cref="FencingGate"/>, the quota of request time, and the refusal while a disk is stalled. Thread-safe.
+/// Serves client connections for every protocol. It applies listener authentication, connection count and rate limits, the
+/// <see cref="FencingGate"/> and request time quotas, and rejects clients while a disk is stalled. Thread-safe.
 /// </summary>
 public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, ClientQuotas quotas)
 {
     private volatile ConnectionServer? _server;
 
-    /// <summary>Call it once. The caller adds listeners, whose names select TLS and SASL, and stops the server.</summary>
+    /// <summary>
+    /// Creates the connection server; call it once. The caller adds listeners, whose names select TLS and SASL, and stops the server.
+    /// </summary>
     public ConnectionServer Open(IClientProtocol protocol, ConnectionLimits limits) =>
         _server = runtime.Serve(new Guarded(protocol, gate, quotas), limits with { Rates = quotas });
 
     /// <summary>Serves a further protocol on the open server, with the TLS and the users of the named listener.</summary>
-    /// <param name="clientId">The id that all its clients have in quotas.</param>
+    /// <param name="clientId">The client id used for the quotas of all clients of this protocol.</param>
     public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol protocol, string clientId) =>
         _server!.Listen(name, address, new GuardedSessions(protocol, clientId, gate, quotas));
 
@@ -33,7 +35,9 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
     /// <inheritdoc cref="ConnectionServer.TryLendPlace"/>
     public IDisposable? TryLendPlace() => _server!.TryLendPlace();
 
-    /// <summary>Gives the connection of a gateway to its client. The caller has checked that the peer is a node.</summary>
+    /// <summary>
+    /// Assigns a gateway's upstream connection to the client that it serves. The caller has verified that the peer is a node.
+    /// </summary>
     public void Forward(Connection connection, ForwardedClient client) =>
         _server!.Forward(connection, client, runtime.Budgets.FromGateways);
 
@@ -90,7 +94,7 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
 
         private RequestUsage? BeginRequest(PooledBuffer frame, Connection connection)
         {
-            // Before authentication all clients have the same name, and would pay for each other.
+            // Before authentication, all clients have the same principal and would consume each other's quota.
             if (quotas.IsEmpty || (protocol.PrecedesLogin(frame) && connection.Caller.Principal == Principal.Anonymous))
                 return null;
 
@@ -103,9 +107,11 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
 /// <summary>A protocol for the clients of a broker. <see cref="ClientListeners"/> decides when its requests may start.</summary>
 public interface IClientProtocol : IRequestProcessor
 {
-    /// <summary>The facts about a request that select its quota. It never throws, whatever the frame has.</summary>
+    /// <summary>Reads the request fields that select a quota. Never throws, even for a malformed frame.</summary>
     (string? ClientId, bool IsProduce) Peek(PooledBuffer frame, Connection connection);
 
-    /// <summary>Starts a request. Only a protocol that tells its clients how long to pause needs the usage; null without quotas.</summary>
+    /// <summary>
+    /// Starts a request. Only protocols that report a throttle time to their clients use <c>usage</c>, which is null without quotas.
+    /// </summary>
     RequestRun Start(PooledBuffer frame, Connection connection, RequestUsage? usage) => Start(frame, connection);
 }

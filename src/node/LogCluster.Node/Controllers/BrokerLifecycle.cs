@@ -13,9 +13,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// The broker's session with the controller (KIP-631): registration, then heartbeats, which also report how far it has applied the
-/// metadata. A controlled shutdown first moves its leaderships. When another controller takes over, the next heartbeat is sent at once.
-/// Started and stopped once.
+/// Maintains the broker's session with the controller (KIP-631). The broker registers, then sends heartbeats that report its applied
+/// metadata offset. A controlled shutdown first moves its leaderships. A controller failover triggers an immediate heartbeat. Started and
+/// stopped once.
 /// </summary>
 public sealed partial class BrokerLifecycle(
     BrokerIdentity identity,
@@ -31,8 +31,8 @@ public sealed partial class BrokerLifecycle(
 ) : IDisposable
 {
     /// <summary>
-    /// A stop no longer waits for a controller that has been silent for this long. An election takes less, and all nodes may be stopping at
-    /// once.
+    /// How long a controlled shutdown waits for an unresponsive controller. An election takes less time, and the whole cluster may be
+    /// stopping.
     /// </summary>
     public static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(3);
 
@@ -52,7 +52,7 @@ public sealed partial class BrokerLifecycle(
     public long BrokerEpoch => Volatile.Read(ref _brokerEpoch);
 
     /// <summary>
-    /// The broker epoch for the marker of a clean stop. Until this process has registered, it is the previous one.
+    /// The broker epoch to store in the clean shutdown marker. Until this process has registered, it is the previous epoch.
     /// </summary>
     public long EpochForShutdownMarker => BrokerEpoch >= 0 ? BrokerEpoch : identity.PreviousEpoch;
 
@@ -60,7 +60,9 @@ public sealed partial class BrokerLifecycle(
     /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one
     /// plain sentence when the controller rejects it, or when none responds within <paramref name="timeout"/>.
     /// </summary>
-    /// <param name="stop">Does not end an attempt that is in progress: the marker of a clean stop needs the epoch that it brings.</param>
+    /// <param name="stop">
+    /// Cancels retries but not an attempt in progress, because the clean shutdown marker needs the resulting epoch.
+    /// </param>
     public async Task RegisterAsync(TimeSpan timeout, CancellationToken stop)
     {
         var started = time.GetTimestamp();
@@ -78,7 +80,7 @@ public sealed partial class BrokerLifecycle(
         }
 
         await metadata.Registered.WaitAsync(stop);
-        // A broker that is stopping must not continue to be unfenced, also when it had nothing to wait for.
+        // A stopping broker must not proceed to unfencing, even if the wait above completed immediately.
         stop.ThrowIfCancellationRequested();
     }
 
@@ -100,8 +102,8 @@ public sealed partial class BrokerLifecycle(
                 case ErrorCode.InconsistentClusterId:
                     throw ClusterIdCheck.Rejection(identity.ClusterId);
                 default:
-                    // The session of this broker's last process may not have ended yet. For UNSUPPORTED_VERSION the FeatureGuard
-                    // ends the node, as soon as it can name the levels.
+                    // The session of this broker's previous process may not have expired yet. After UNSUPPORTED_VERSION, FeatureGuard
+                    // terminates the node as soon as it can report the feature levels.
                     if (_rejectedFor != response.ErrorCode)
                         LogRegistrationRejected(response.ErrorCode);
                     _rejectedFor = response.ErrorCode;
@@ -114,11 +116,13 @@ public sealed partial class BrokerLifecycle(
         }
     }
 
-    /// <summary>Begins to send heartbeats. Completes when the controller has unfenced this broker and the metadata here says so.</summary>
+    /// <summary>
+    /// Starts sending heartbeats. Completes when the controller has unfenced this broker and the local metadata shows it.
+    /// </summary>
     /// <param name="fail">Terminates the node if another process has taken over its registration.</param>
     public async Task StartAsync(BackgroundLoops loops, Action<Exception> fail)
     {
-        // The controller soon takes a broken connection for a dead broker.
+        // The controller soon treats a broken connection as a dead broker.
         controller.OnDisconnected(SendSoon);
         _ = loops.RunAsync("heartbeats", () => RunAsync(fail));
         await _unfenced.Task;
@@ -193,7 +197,7 @@ public sealed partial class BrokerLifecycle(
         }
     }
 
-    /// <summary>Lets requests pass the gate. After a silence this broker must first catch up with the metadata.</summary>
+    /// <summary>Renews the fencing gate's lease. After a loss of contact, this broker must first catch up with the metadata.</summary>
     private async Task ConfirmAsync(long sentAt)
     {
         if (gate.IsInDoubt)
@@ -292,7 +296,7 @@ public sealed partial class BrokerLifecycle(
     private partial void LogServiceBegun();
 }
 
-/// <summary>What this broker registers with. Immutable.</summary>
+/// <summary>The data that this broker sends in its registration. Immutable.</summary>
 /// <param name="IncarnationId">New for each process.</param>
 /// <param name="PreviousEpoch">The broker epoch before a clean shutdown; -1 after any other end (KIP-966).</param>
 public sealed record BrokerIdentity(
@@ -309,6 +313,7 @@ public sealed record BrokerIdentity(
     private IEnumerable<(string Name, short Min, short Max)> Features =>
         RunsSchemaRegistry ? [.. SupportedFeatures.WithOwn, (BrokerImage.SchemaRegistryFeature, 0, 1)] : SupportedFeatures.WithOwn;
 
+    /// <summary>Builds the registration request.</summary>
     /// <param name="directories">The ids of the log directories that are online (KIP-858).</param>
     public BrokerRegistrationRequest Registration(IEnumerable<Uuid> directories) =>
         new()

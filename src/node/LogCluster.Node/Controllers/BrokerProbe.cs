@@ -10,8 +10,8 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Finds out whether a broker has died together with the former active controller (decision 0009). Silence proves nothing, and a refusal
-/// may come from a firewall or from another machine. So only two things count:
+/// Detects whether a broker died together with the previous active controller (decision 0009). A timeout proves nothing, and a refused
+/// connection may come from a firewall or another machine. A broker therefore counts as dead in only two cases:
 /// <list type="bullet">
 /// <item>A broker that is a voter refuses at its address in the quorum, which all voters must reach. Or it has just closed its connection
 /// to this node, and accepts no other.</item>
@@ -24,13 +24,15 @@ internal sealed class BrokerProbe(QuorumPeers peers, RaftTransport transport, No
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>For the first contact. It holds up nothing, so it may wait for a slow name server.</summary>
+    /// <summary>
+    /// The timeout of the first connection to a broker. That connection delays nothing, so it can wait for a slow DNS server.
+    /// </summary>
     private static readonly TimeSpan FirstConnectTimeout = TimeSpan.FromSeconds(15);
 
-    /// <summary>For each broker, the epoch of the last registration whose address has accepted this node.</summary>
+    /// <summary>For each broker, the epoch of the latest registration whose address accepted a connection from this node.</summary>
     private readonly ConcurrentDictionary<NodeId, long> _reached = new();
 
-    /// <summary>Where a controller may reach a broker; null if it has no listener.</summary>
+    /// <summary>Returns the address at which a controller connects to a broker; null if the broker has no listener.</summary>
     public PeerAddress? AddressOf(BrokerImage broker)
     {
         var endpoint = broker.Endpoints.FirstOrDefault(endpoint => endpoint.Listener == settings.InterBrokerListener)
@@ -38,7 +40,10 @@ internal sealed class BrokerProbe(QuorumPeers peers, RaftTransport transport, No
         return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
     }
 
-    /// <summary>Connects once to each new registration of a broker that is no voter. Ends when <paramref name="applied"/> closes.</summary>
+    /// <summary>
+    /// Connects once to each newly registered broker that is not a voter, to verify its address. Runs until <paramref name="applied"/>
+    /// closes.
+    /// </summary>
     public async Task RunAsync(MetadataCache metadata, OffsetMonitor applied)
     {
         var dialled = new Dictionary<NodeId, long>();
@@ -58,7 +63,9 @@ internal sealed class BrokerProbe(QuorumPeers peers, RaftTransport transport, No
         } while (await applied.WaitForAsync(seen + 1, Timeout.InfiniteTimeSpan) != WaitOutcome.Closed);
     }
 
-    /// <summary>False when in doubt: then the broker's session timeout decides.</summary>
+    /// <summary>
+    /// Returns whether a broker is known to be dead. If that is uncertain, returns false and leaves it to the session timeout.
+    /// </summary>
     public async Task<bool> IsGoneAsync(BrokerImage broker)
     {
         var voters = peers.Voters();
@@ -82,7 +89,7 @@ internal sealed class BrokerProbe(QuorumPeers peers, RaftTransport transport, No
             _reached[broker.Id] = broker.Epoch;
     }
 
-    /// <summary>Returns null if the address accepts, which a process that only pauses does, too.</summary>
+    /// <summary>Tries to connect, and returns the failure or null on success. A paused process still accepts connections.</summary>
     private async Task<IOException?> TryConnectAsync(PeerAddress address, TimeSpan timeout)
     {
         using var deadline = new CancellationTokenSource(timeout, runtime.Time);

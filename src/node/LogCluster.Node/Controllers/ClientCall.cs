@@ -11,10 +11,10 @@ namespace LogCluster.Node.Controllers;
 /// <param name="Version">The client's API version. Forwarding keeps it, because another version may lack fields.</param>
 public readonly record struct ClientCall(Caller Caller, string? ClientId, short Version)
 {
-    /// <summary>The client as quotas see it.</summary>
+    /// <summary>The user and client id that select the client's quotas.</summary>
     public QuotaEntity Entity => new(Caller.Principal.Name, ClientId ?? "");
 
-    /// <summary>A node has made the request, for itself or for an AMQP queue. This guards against accidents, not against liars.</summary>
+    /// <summary>Whether a node sent the request, for itself or for an AMQP queue. This check prevents accidents, not spoofing.</summary>
     public bool IsOfNode => ClientId == QueueResources.ClientId || NodeClientIds.Contains(ClientId);
 
     public MutatingClient Mutating(short retriesFromVersion) => new(Entity, Version >= retriesFromVersion);

@@ -11,8 +11,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Logs what happens to brokers and leaders. Only the active controller does, so each event has one line in the whole cluster. It compares
-/// the committed metadata with what it was shortly before, so leaders that move together share a line. One loop, from start to stop.
+/// Logs broker and leadership changes. Only the active controller logs them, so each event appears once in the cluster. It compares
+/// successive committed metadata images, so leaders that move together share a line. One loop runs until the node stops.
 /// </summary>
 internal sealed partial class ClusterEvents(
     StateMachineHost<ClusterController> host,
@@ -34,11 +34,13 @@ internal sealed partial class ClusterEvents(
     private readonly AsyncLock _turn = new();
     private volatile Decided? _last;
 
-    /// <summary>Call it when this controller becomes the active one, before it decides anything.</summary>
+    /// <summary>Records the baseline for comparisons. Call it when this controller becomes active, before it runs any command.</summary>
     /// <returns>The committed metadata.</returns>
     public async Task<MetadataImage> BeginAsync() => (_last = await ReadAsync(MetadataImage.Empty, null)).Image;
 
-    /// <summary>Logs what has happened up to now. Call it before this controller resigns: its successor does not log that.</summary>
+    /// <summary>
+    /// Logs the changes since the last comparison. Call it before this controller resigns, because its successor does not log them.
+    /// </summary>
     public async Task CompareAsync()
     {
         using var turn = await _turn.AcquireAsync();
@@ -75,7 +77,7 @@ internal sealed partial class ClusterEvents(
         }
     }
 
-    /// <summary>Completes when everything that the controller has decided is committed.</summary>
+    /// <summary>Reads the controller's state. Completes when that state is committed.</summary>
     private async Task<Decided> ReadAsync(MetadataImage last, TimeSpan? timeout)
     {
         var epoch = raft.LeaderEpoch;
@@ -128,7 +130,10 @@ internal sealed partial class ClusterEvents(
             ReportDirectories(last, broker);
     }
 
-    /// <summary>The broker itself names a directory that fails. After a restart it no longer knows that one had failed.</summary>
+    /// <summary>
+    /// Logs how many log directories went offline or came online. The broker logs the path of a failed directory itself, but forgets the
+    /// failure when it restarts.
+    /// </summary>
     private void ReportDirectories(BrokerImage last, BrokerImage broker)
     {
         if (last.LogDirectories.Except(broker.LogDirectories).Count() is var lost and > 0)
@@ -148,7 +153,7 @@ internal sealed partial class ClusterEvents(
             _ => "a previous controller fenced it",
         };
 
-    /// <summary>What the controller had decided at some moment of its leadership, all of it committed.</summary>
+    /// <summary>A committed snapshot of the active controller's state, for one comparison.</summary>
     /// <param name="Unclean">Partitions with an unclean election since the last comparison.</param>
     private sealed record Decided(
         LeaderEpoch Epoch,

@@ -26,7 +26,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
     }
 
     /// <summary>
-    /// Ends the requests to a controller that another one has replaced: it may be dead, and its connection may not show that for long.
+    /// Fails the pending requests to a replaced controller. It may be dead, and its connection may take a long time to break.
     /// </summary>
     public void Abandon(NodeId controller)
     {
@@ -50,7 +50,7 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
     /// <summary>Returns a client for internal calls to a controller.</summary>
     public RpcClient RpcTo(NodeId controller, MetadataImage image) => new ControllerRpc(this, controller, image);
 
-    /// <summary>Forwards a client's request in its name.</summary>
+    /// <summary>Forwards a request on behalf of a client.</summary>
     public async Task<TResponse> ForwardAsync<TRequest, TResponse>(
         NodeId controller,
         IRequest<TRequest, TResponse> request,

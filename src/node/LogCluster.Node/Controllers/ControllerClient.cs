@@ -10,9 +10,9 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Sends requests to the active controller, on this node or another. If that one is not active or does not respond, it tries the next,
-/// until the timeout; then it fails with <see cref="LeaderUnavailableException"/> (see <see cref="ControllerFaults"/>). After a lost
-/// response it retries, so a request may run twice, as in Kafka. Thread-safe.
+/// Sends requests to the active controller, local or remote. If that controller is inactive or unresponsive, the client retries with the
+/// next until the timeout, then throws <see cref="LeaderUnavailableException"/> (see <see cref="ControllerFaults"/>). It also retries after
+/// a lost response, so a request may run twice, as in Kafka. Thread-safe.
 /// </summary>
 /// <param name="local">Null on a node without a controller.</param>
 /// <param name="channel">Null where only the controller of this node may respond.</param>
@@ -40,7 +40,7 @@ public sealed class ControllerClient(
             machine => machine.CreateTopics(request, call.Mutating(retriesFromVersion: 6), call.Caller, call.IsOfNode)
         );
 
-    /// <summary>Creates topics in this broker's own name.</summary>
+    /// <summary>Creates topics with this broker's own identity.</summary>
     public Task<CreateTopicsResponse> CreateTopicsAsync(CreateTopicsRequest request) =>
         SendCommandAsync(
             request,
@@ -64,7 +64,7 @@ public sealed class ControllerClient(
             machine => machine.DeleteAcls(request)
         );
 
-    /// <summary>Changes users in this broker's own name.</summary>
+    /// <summary>Alters SCRAM credentials with this broker's own identity.</summary>
     public Task<AlterUserScramCredentialsResponse> AlterCredentialsAsync(AlterUserScramCredentialsRequest request) =>
         SendCommandAsync(
             request,
@@ -96,7 +96,7 @@ public sealed class ControllerClient(
             machine => machine.AlterConfigs(request, call.Caller, call.IsOfNode)
         );
 
-    /// <summary>Changes settings in this broker's own name.</summary>
+    /// <summary>Alters configurations with this broker's own identity.</summary>
     public Task<IncrementalAlterConfigsResponse> AlterConfigsAsync(IncrementalAlterConfigsRequest request) =>
         SendCommandAsync(
             request,
@@ -104,7 +104,7 @@ public sealed class ControllerClient(
             machine => machine.AlterConfigs(request, isOfNode: true)
         );
 
-    /// <summary>Deletes topics in this broker's own name.</summary>
+    /// <summary>Deletes topics with this broker's own identity.</summary>
     public Task<DeleteTopicsResponse> DeleteTopicsAsync(DeleteTopicsRequest request) =>
         SendCommandAsync(
             request,
@@ -211,7 +211,7 @@ public sealed class ControllerClient(
     public Task<AddRaftVoterResponse> JoinVotersAsync(AddRaftVoterRequest request) =>
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.AddVoterAsync(request));
 
-    /// <summary>Asks the leader to remove the voter that this node's controller was with another directory.</summary>
+    /// <summary>Asks the quorum leader to remove this node's previous voter entry, which has a different directory id.</summary>
     public Task<RemoveRaftVoterResponse> LeaveVotersAsync(RemoveRaftVoterRequest request) =>
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.RemoveVoterAsync(request));
 
@@ -219,11 +219,11 @@ public sealed class ControllerClient(
     public Task<UpdateRaftVoterResponse> UpdateVoterAsync(UpdateRaftVoterRequest request) =>
         RunHereAsync(local => local.UpdateVoterAsync(request));
 
-    /// <summary>Tells the leader the addresses of this node's controller, which is a voter.</summary>
+    /// <summary>Sends this voter's current endpoints to the quorum leader.</summary>
     public Task<UpdateRaftVoterResponse> UpdateOwnVoterAsync(UpdateRaftVoterRequest request) =>
         SendAsync(request, response => OfLeader(response.ErrorCode), local => local.UpdateVoterAsync(request));
 
-    /// <summary>The quorum's APIs have another error for a node that is not the active controller.</summary>
+    /// <summary>Maps NOT_LEADER_OR_FOLLOWER, which the quorum APIs return from an inactive controller, to NOT_CONTROLLER.</summary>
     private static ErrorCode OfLeader(ErrorCode error) => error == ErrorCode.NotLeaderOrFollower ? ErrorCode.NotController : error;
 
     public Task<BrokerRegistrationResponse> RegisterBrokerAsync(BrokerRegistrationRequest request) =>
@@ -312,7 +312,9 @@ public sealed class ControllerClient(
         where TResponse : IMessage<TResponse> =>
         RunOnActiveControllerAsync(here, controller => channel!.SendAsync(controller, request, errorOf));
 
-    /// <summary>Asks only the controller of this node. Fails with <see cref="LeaderUnavailableException"/> if there is none.</summary>
+    /// <summary>
+    /// Runs a request on the local controller only. Throws <see cref="LeaderUnavailableException"/> if this node has none.
+    /// </summary>
     private Task<TReply> RunHereAsync<TReply>(Func<LocalController, Task<TReply>> here) =>
         local is not null ? here(local) : throw new LeaderUnavailableException("There is no controller on this node.");
 
@@ -370,14 +372,17 @@ public sealed class ControllerClient(
     /// <summary>Calls <paramref name="action"/> whenever the connection to a controller on another node breaks. From any thread.</summary>
     public void OnDisconnected(Action action) => channel?.Broken = action;
 
-    /// <summary>Requests that wait for a controller fail soon.</summary>
+    /// <summary>Closes the connection. Requests that are waiting for a controller fail shortly afterwards.</summary>
     public void Dispose()
     {
         _isDisposed = true;
         channel?.Dispose();
     }
 
-    /// <summary>Ends a request with the epoch that it was sent in. The same controller may lead again from another machine.</summary>
+    /// <summary>
+    /// Aborts a request when the quorum leader or its epoch changes. The epoch matters because the same controller may be re-elected on
+    /// another machine.
+    /// </summary>
     private sealed class Abandonment(RaftDriver raft, NodeId leader, ControllerChannel channel) : IOffsetWaiter
     {
         private readonly LeaderEpoch _epoch = raft.LeaderEpoch;
@@ -396,11 +401,13 @@ public static class ControllerFaults
     public static bool IsControllerFault(this Exception fault) =>
         fault is IOException or LeaderUnavailableException or CommandFailedException;
 
-    /// <summary>Whether <see cref="Of"/> gives this error.</summary>
+    /// <summary>Returns whether <see cref="Of"/> can produce this error code.</summary>
     public static bool Includes(ErrorCode error) =>
         error is ErrorCode.NotController or ErrorCode.KafkaStorageError or ErrorCode.UnknownServerError;
 
-    /// <summary>NOT_CONTROLLER, on which clients retry, unless the failure is this node's own.</summary>
+    /// <summary>
+    /// Converts an exception to a client error: the retriable NOT_CONTROLLER, unless this node's storage or command failed.
+    /// </summary>
     public static Fault Of(Exception fault) =>
         new(
             fault switch

@@ -12,9 +12,9 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Registers the controller of this node with the active one (KIP-919): once for each process, and again whenever the metadata says
-/// something else. So clients of <c>bootstrap.controllers</c> find every controller, and no feature is raised that one of them does not
-/// support. One loop, from start to stop.
+/// Registers this node's controller with the active controller (KIP-919), at startup and whenever the metadata lacks this registration.
+/// This lets <c>bootstrap.controllers</c> clients find every controller, and prevents feature upgrades that a controller does not support.
+/// One loop runs until the node stops.
 /// </summary>
 internal sealed class ControllerRegistration(
     RaftDriver raft,

@@ -6,12 +6,14 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Node.Controllers;
 
-/// <summary>Asks controllers which binary they run, for a client: they need have no address that it can reach. Thread-safe.</summary>
+/// <summary>
+/// Queries the software and version of controllers on behalf of a client, which may be unable to reach them. Thread-safe.
+/// </summary>
 public sealed class ControllerSoftware(MetadataQuorum quorum, NodeRuntime runtime)
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>Omits the controllers that do not respond in time, and the nodes that are not voters.</summary>
+    /// <summary>Returns the software of the given nodes. Omits nodes that are not voters or do not respond in time.</summary>
     public async Task<List<ControllerSoftwareList.Controller>> AskAsync(IReadOnlyCollection<int> nodes)
     {
         var voters = quorum.Raft.Voters.Keys.Select(voter => voter.Id).Where(id => nodes.Contains(id.Value));

@@ -8,8 +8,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// What a controller does when it becomes the active one. It wakes its state machine, and probes all brokers: one may have died with the
-/// former controller, and only that one had its connection. That saves the wait for its session timeout.
+/// Performs the failover steps when this controller becomes active: wakes its state machine and probes all brokers. A broker may have died
+/// with the previous controller, which held its only connection. The probe avoids waiting for that broker's session timeout.
 /// </summary>
 internal sealed class ControllerTakeover(
     StateMachineHost<ClusterController> host,

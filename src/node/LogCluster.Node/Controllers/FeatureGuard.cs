@@ -5,12 +5,12 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Ends a node whose cluster has a feature level that it does not support (KIP-584). A node that catches up passes levels of the past, so
-/// the guard judges only what the leader has committed by now. One loop, from start to stop.
+/// Terminates a node that does not support its cluster's feature levels (KIP-584). A node that is catching up replays obsolete levels, so
+/// the guard decides only after reaching the leader's high watermark. One loop runs until the node stops.
 /// </summary>
 internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied, ControllerClient controller)
 {
-    /// <summary>The pause while there is no leader, and the longest wait for its log.</summary>
+    /// <summary>The retry interval while the quorum has no leader, and the timeout for catching up with the metadata log.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>True if this node has applied feature levels, and supports them. From any thread.</summary>

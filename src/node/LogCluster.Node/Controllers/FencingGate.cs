@@ -3,10 +3,10 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Holds back clients' requests while this broker cannot know whether it still leads: after a long pause or disconnection the controller
-/// may have elected others. The requests wait for the next heartbeat, and for the metadata of that moment. They pass while no controller
-/// can be reached, as in Kafka. During a start they wait until the broker is unfenced, because a fenced broker might list only dead ones.
-/// No request waits longer than <paramref name="silenceMax"/>. Thread-safe; the heartbeat loop reports to it.
+/// Delays client requests while this broker may have lost its leaderships: after a long pause or disconnection, the controller may have
+/// elected other leaders. Requests wait for the next heartbeat and for the metadata to catch up. They pass while no controller is
+/// reachable, as in Kafka. At startup they wait until the broker is unfenced, because a fenced broker might list only dead brokers. No
+/// request waits longer than <paramref name="silenceMax"/>. Thread-safe; the heartbeat loop updates it.
 /// </summary>
 public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 {
@@ -15,7 +15,7 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     private long _confirmedAt = time.GetTimestamp();
     private volatile bool _isControllerGone;
 
-    /// <summary>How long after sending its last answered heartbeat this broker is in doubt.</summary>
+    /// <summary>The lease duration: how long this broker trusts its metadata after sending a heartbeat that received a response.</summary>
     public TimeSpan SilenceMax => silenceMax;
 
     /// <summary>True when the controller may have made decisions about this broker that have not arrived here.</summary>
@@ -24,7 +24,7 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     /// <summary>The time since this broker sent the last heartbeat that got a response.</summary>
     public TimeSpan Silence => time.GetElapsedTime(Volatile.Read(ref _confirmedAt));
 
-    /// <summary>Completes at once, except during the start and after a silence.</summary>
+    /// <summary>Waits until a request may proceed. Completes immediately, except during startup and after the lease has expired.</summary>
     public ValueTask PassAsync()
     {
         if (_opened.Version == 0)
@@ -39,7 +39,7 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     /// <summary>Called when this broker is unfenced for the first time, or stops before that.</summary>
     public void Open() => _opened.Set();
 
-    /// <summary>A controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
+    /// <summary>Records that a controller responds again. Requests wait until <see cref="Confirm"/>.</summary>
     public void OnControllerBack() => _isControllerGone = false;
 
     /// <summary>Lets waiting requests pass, because this broker has the current metadata.</summary>

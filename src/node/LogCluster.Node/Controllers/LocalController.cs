@@ -22,8 +22,8 @@ public sealed class LocalController(
     public bool IsActive => raft.IsLeader;
 
     /// <summary>
-    /// Completes when the records of the command are committed. Fails with <see cref="LeaderUnavailableException"/> if this is not the
-    /// active controller.
+    /// Runs a controller command, and completes when its records are committed. Throws <see cref="LeaderUnavailableException"/> if this
+    /// controller is not active.
     /// </summary>
     public Task<TReply> RunAsync<TReply>(Func<ClusterController, long, Decision<TReply>> command) => host.ExecuteAsync(command);
 
@@ -31,8 +31,8 @@ public sealed class LocalController(
         IsActive ? quorum.Describe(request) : throw new LeaderUnavailableException("This node does not lead the metadata quorum.");
 
     /// <summary>
-    /// The controller changes the levels in the metadata, the quorum that of kraft.version. The quorum goes first, after a check that
-    /// nothing else would be rejected: if it fails, nothing has changed. Kafka also raises kraft.version first, but may then reject the
+    /// Updates feature levels: <c>kraft.version</c> in the quorum, and all others in the metadata. It validates the whole request, then
+    /// upgrades the quorum first, so a failure there changes nothing. Kafka also raises <c>kraft.version</c> first, but may then reject the
     /// rest.
     /// </summary>
     public async Task<UpdateFeaturesResponse> UpdateFeaturesAsync(UpdateFeaturesRequest request)

@@ -10,8 +10,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// The active controller asks the brokers where their logs end, while partitions are in doubt (<see cref="PartitionImage.IsInDoubt"/>).
-/// Only <c>recover-quorum</c> and a restored backup leave such partitions.
+/// Collects log end offsets from the brokers, so that the active controller can elect leaders for partitions marked
+/// <see cref="PartitionImage.IsInDoubt"/>. Only <c>recover-quorum</c> and a restored backup create such partitions.
 /// </summary>
 /// <param name="addressOf">Where the controller reaches a broker; null if it has no listener.</param>
 internal sealed class LogEndSurvey(
@@ -26,7 +26,9 @@ internal sealed class LogEndSurvey(
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Ends when no partition is in doubt, or with the leadership. Throws as the commands of the controller do.</summary>
+    /// <summary>
+    /// Polls the brokers until no partition is in doubt or this controller loses leadership. Throws the exceptions of controller commands.
+    /// </summary>
     public async Task RunAsync()
     {
         var changes = raft.LeadershipChanges.Version;

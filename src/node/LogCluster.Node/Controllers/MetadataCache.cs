@@ -8,9 +8,9 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// This node's view of the cluster. It applies the committed metadata log, and publishes an image after each batch. The first image of a
-/// broker has its own registration: an older one would delete the logs of topics that were created later. <see cref="Current"/> may be read
-/// from any thread; the rest belongs to its host.
+/// Maintains this node's view of the cluster. It applies the committed metadata log and publishes an image after each batch. A broker's
+/// first image must contain its own registration, because an older image would delete the logs of newer topics. Any thread may read
+/// <see cref="Current"/>; the rest belongs to the state machine host.
 /// </summary>
 /// <param name="publish">
 /// Applies an image to this node's partitions and groups, with the topics that changed.
@@ -23,8 +23,8 @@ public sealed class MetadataCache(
 ) : IStateMachine
 {
     /// <summary>
-    /// How long a wait for a change of the metadata may take. After this long the node is cut off from the quorum: otherwise a change
-    /// arrives within one fetch.
+    /// The timeout for a metadata change to reach this node. A change normally arrives within one fetch, so a longer delay means that the
+    /// node is disconnected from the quorum.
     /// </summary>
     private static readonly TimeSpan BehindMax = TimeSpan.FromSeconds(3);
 

@@ -24,8 +24,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// A stage of a node: its replica of the metadata log, with the controller where the node is one, and the loader that brings committed
-/// records to the rest of the node. Opened, started and stopped once.
+/// The node stage that runs the local metadata log replica, the controller if the node has that role, and the metadata loader. The loader
+/// delivers committed records to the rest of the node. Opened, started and stopped once.
 /// </summary>
 public sealed partial class MetadataQuorum : IDisposable
 {
@@ -67,7 +67,7 @@ public sealed partial class MetadataQuorum : IDisposable
         var records = new QuorumRecords();
         var wire = new RaftWire(meta.ClusterId, self, settings.ControllerEndpoints, records);
         _transport = new RaftTransport(wire, _peers, settings.Quorum, runtime.ToControllers, runtime.Time);
-        // The metadata has credentials. Kafka, and whatever restores a backup, may have left it readable for all.
+        // The metadata contains credentials. Kafka or a restore tool may have left it world-readable.
         runtime.Disk.HideFromOthers(log.Directory);
         foreach (var directory in settings.LogDirectories)
             BootstrapFile.HideFromOthers(runtime.Disk, directory);
@@ -135,7 +135,7 @@ public sealed partial class MetadataQuorum : IDisposable
     /// <summary>The offset up to which the rest of this node has applied the metadata.</summary>
     public OffsetMonitor Applied => _metadataLoader.Applied;
 
-    /// <summary><c>controller.quorum.fetch.timeout.ms</c></summary>
+    /// <summary>The quorum fetch timeout in milliseconds (<c>controller.quorum.fetch.timeout.ms</c>).</summary>
     public int FetchTimeoutMs => _settings.Quorum.Timers.FetchTimeoutMs;
 
     /// <summary>The controller on this node; null on a node without one.</summary>
@@ -145,10 +145,10 @@ public sealed partial class MetadataQuorum : IDisposable
     public bool IsRegisteredIn(MetadataImage image) => image.Controllers.GetValueOrDefault(Raft.Self.Id)?.IncarnationId == _incarnation;
 
     /// <summary>
-    /// Opens the log. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with one plain sentence when that is not
-    /// possible.
+    /// Opens the metadata log. On failure, throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with a message for the
+    /// operator.
     /// </summary>
-    /// <param name="failpoints">Of the host of this node's controller.</param>
+    /// <param name="failpoints">The failpoints for the local controller's state machine host.</param>
     public static MetadataQuorum Open(
         NodeRuntime runtime,
         NodeSettings settings,
@@ -186,8 +186,8 @@ public sealed partial class MetadataQuorum : IDisposable
     }
 
     /// <summary>
-    /// The voters until the log names them: from the formatted directory, from the configuration, or this node alone. An empty set makes
-    /// this node an observer, until it is added to an existing quorum.
+    /// Returns the voters to use until the log contains a voter set: those from formatting, from the configuration, or this node alone. An
+    /// empty set makes this node an observer until it is added to an existing quorum.
     /// </summary>
     private static VoterSet InitialVoters(NodeSettings settings, SnapshotStore snapshots, ReplicaKey self)
     {
@@ -201,8 +201,8 @@ public sealed partial class MetadataQuorum : IDisposable
     }
 
     /// <summary>
-    /// The node ends when it cannot load its first metadata, or when the log is damaged. After any other failure it keeps the metadata that
-    /// it has, and the loader reads the log again.
+    /// Handles a metadata loader failure. The node terminates if it cannot load its first image, the log is corrupt, or a feature level is
+    /// unsupported. Otherwise it retains its current metadata, and the loader rereads the log.
     /// </summary>
     private void OnLoaderFailure(Exception reason)
     {
@@ -230,7 +230,7 @@ public sealed partial class MetadataQuorum : IDisposable
         );
 
     /// <summary>
-    /// Begins to take part. A sole voter leads when this returns. A later failure that the node cannot survive goes to
+    /// Starts participating in the quorum. A sole voter is the leader when this returns. Later fatal failures are passed to
     /// <paramref name="fail"/>.
     /// </summary>
     public void Start(Action<Exception> fail)
@@ -273,7 +273,7 @@ public sealed partial class MetadataQuorum : IDisposable
             StartAmongOthers(guard, fail);
     }
 
-    /// <summary>Keeps the addresses of all voters at hand. A failover has no time for a slow name server.</summary>
+    /// <summary>Periodically resolves the other controllers' host names, so that a failover does not wait for a slow DNS server.</summary>
     private async Task LookUpVotersAsync()
     {
         long changes;
@@ -286,8 +286,8 @@ public sealed partial class MetadataQuorum : IDisposable
     }
 
     /// <summary>
-    /// A voter appends to the log as soon as it is elected, before it has applied anything. Only a sole voter knows that its log is the
-    /// newest, so the others refuse only a level that cannot be lowered.
+    /// Rejects unsupported feature levels in the stored log, because an elected voter appends before it has applied anything. Only a sole
+    /// voter knows that its log is current, so other voters reject only a level that cannot be downgraded.
     /// </summary>
     private void CheckStoredLevels()
     {
@@ -300,11 +300,13 @@ public sealed partial class MetadataQuorum : IDisposable
             throw fault;
     }
 
-    /// <summary>Completes when the controllers of a new cluster are voters, so that it can lose any of them.</summary>
+    /// <summary>
+    /// Waits until the controllers of a new cluster have become voters, so that the cluster tolerates the loss of any one.
+    /// </summary>
     public Task WaitForVotersAsync(CancellationToken stop) =>
         _membership?.WaitForVotersAsync(_settings.Quorum.BootstrapServers.Count, stop) ?? Task.CompletedTask;
 
-    /// <summary>Registers a controller that other nodes can reach, and keeps its place among the voters.</summary>
+    /// <summary>Starts the registration and voter membership loops of a controller that other nodes can reach.</summary>
     private void StartAmongOthers(FeatureGuard guard, Action<Exception> fail)
     {
         var timers = _settings.Quorum.Timers;
@@ -328,8 +330,8 @@ public sealed partial class MetadataQuorum : IDisposable
     }
 
     /// <summary>
-    /// A client for the active controller with its own connection, so a slow request does not delay other clients. With
-    /// <paramref name="waitsUntilApplied"/> a response of this node's controller waits until this broker has applied the change.
+    /// Creates a controller client with its own connection, so that a slow request does not delay other clients. With
+    /// <paramref name="waitsUntilApplied"/>, responses from the local controller wait until this broker has applied the change.
     /// </summary>
     public ControllerClient OpenClient(string name, TimeSpan attemptTimeout, TimeSpan timeout, bool waitsUntilApplied)
     {
@@ -337,7 +339,7 @@ public sealed partial class MetadataQuorum : IDisposable
         return OpenClient(channel, timeout, waitsUntilApplied ? _metadataLoader.Applied : null);
     }
 
-    /// <summary>A client that asks only the controller on this node, for requests that were sent to it.</summary>
+    /// <summary>Creates a client that calls only the local controller, for requests addressed to that controller.</summary>
     public ControllerClient LocalClient() => OpenClient(null, TimeSpan.Zero, null);
 
     private ControllerClient OpenClient(ControllerChannel? channel, TimeSpan timeout, OffsetMonitor? applied)
@@ -348,8 +350,8 @@ public sealed partial class MetadataQuorum : IDisposable
     }
 
     /// <summary>
-    /// Lets another voter lead, if there is one. Returns at once: a stalled disk may block the resignation, and the other voters then
-    /// elect a leader because their fetches get no response.
+    /// Resigns as quorum leader if another voter exists. Returns immediately, because a stalled disk may block the resignation. In that
+    /// case, the other voters elect a leader when their fetches time out.
     /// </summary>
     public void ResignInBackground()
     {
@@ -363,7 +365,9 @@ public sealed partial class MetadataQuorum : IDisposable
         });
     }
 
-    /// <summary>Resigns first if another voter can lead.</summary>
+    /// <summary>
+    /// Stops the controller, the metadata loader and the Raft driver. A quorum leader first resigns if another voter exists.
+    /// </summary>
     public async Task StopAsync()
     {
         _events.IsStopping = true;
@@ -419,7 +423,7 @@ internal static class MetadataLogSettings
         new(config.MetadataLogMaxRecordBytesBetweenSnapshots, config.MetadataLogMaxSnapshotIntervalMs);
 }
 
-/// <summary>The metadata log for a reader that never leads.</summary>
+/// <summary>A read-only view of the metadata log. It never reports leadership, so its reader applies only committed records.</summary>
 internal sealed class CommittedView(IReplicatedLog log) : IReplicatedLog
 {
     public TopicPartition TopicPartition => log.TopicPartition;

@@ -44,7 +44,10 @@ internal sealed class MigrationMonitor(StateMachineHost<ClusterController> host,
         }
     }
 
-    /// <summary>Controllers register only from metadata.version 3.7 on (KIP-919), so an unregistered voter is queried directly.</summary>
+    /// <summary>
+    /// Returns whether all other voters run LogCluster. Controllers register only from metadata.version 3.7 on (KIP-919), so an
+    /// unregistered voter is queried directly.
+    /// </summary>
     private async Task<bool> AreVotersMigratedAsync(MetadataImage image)
     {
         var voters = raft.Voters.Keys.Select(voter => voter.Id).Where(id => id != raft.Self.Id).ToLookup(image.Controllers.ContainsKey);

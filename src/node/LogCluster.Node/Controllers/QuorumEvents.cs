@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Logs what happens to the controller as this node sees it: its own election and resignation, and the time without an active controller,
-/// with the controllers that do not respond. One loop, from start to stop.
+/// Logs controller quorum events as this node sees them: its own election and resignation, periods without an active controller, and
+/// unresponsive controllers. One loop runs until the node stops.
 /// </summary>
 /// <param name="isSilent">True for a node whose last request got no response.</param>
 internal sealed partial class QuorumEvents(
@@ -18,24 +18,21 @@ internal sealed partial class QuorumEvents(
     ILogger logger
 )
 {
-    /// <summary>An election that goes well takes less, and needs no warning.</summary>
+    /// <summary>How long the quorum may lack a leader before a warning is logged. A normal election takes less time.</summary>
     private readonly TimeSpan _electionMax = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs + (2 * timers.ElectionTimeoutMs));
     private readonly TimeSpan _interval = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs);
 
-    /// <summary>
-    /// The time between two looks at a quorum without a leader. Without a controller the next look comes soon, so that a new one ends the
-    /// silence at once.
-    /// </summary>
+    /// <summary>The check interval while the quorum has no leader. It is short, so that a new controller is detected promptly.</summary>
     private readonly TimeSpan _silentInterval = TimeSpan.FromMilliseconds(timers.FetchTimeoutMs / 10.0);
     private long _lookedAt = time.GetTimestamp();
     private LeaderEpoch? _led;
     private NodeId _followed = NodeId.None;
     private long? _lostAt;
 
-    /// <summary>The silent controllers in the last warning; null without one.</summary>
+    /// <summary>The unresponsive controllers named in the last warning; null if no warning is outstanding.</summary>
     private string? _reported;
 
-    /// <summary>The node hands over because it stops.</summary>
+    /// <summary>Whether the node is shutting down, which explains its resignation.</summary>
     public bool IsStopping { get; set; }
 
     public async Task RunAsync()

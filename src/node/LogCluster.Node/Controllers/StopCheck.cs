@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Finds out whether this node may stop. The metadata has the in-sync replicas. The active controller alone knows which controllers keep
-/// up, and which nodes have announced their stop. Thread-safe.
+/// Checks whether this node can stop safely. The ISRs come from the metadata. Only the active controller knows which voters are caught up
+/// and which nodes have announced a shutdown. Thread-safe.
 /// </summary>
 public sealed class StopCheck(
     NodeId self,
@@ -30,8 +30,8 @@ public sealed class StopCheck(
     private static readonly TimeSpan WaitInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Far longer than an election or a usual restart. When a cluster is removed, the last nodes stop after this time. When all its nodes
-    /// are to restart, each is back before, so the next one waits for it.
+    /// How long the whole cluster must appear to be stopping before this node stops waiting. This lets the last nodes of a deleted cluster
+    /// stop. It far exceeds an election or a normal restart, so when all nodes are to restart, each still waits for the previous one.
     /// </summary>
     private static readonly TimeSpan ClusterStopMin = TimeSpan.FromSeconds(10);
 
@@ -45,8 +45,8 @@ public sealed class StopCheck(
     public Task<StopSafety> RunAsync() => RunAsync(announced: null);
 
     /// <summary>
-    /// Announces that this node will stop, and waits until it may, but at most for <paramref name="limit"/>, and not when the whole cluster
-    /// stops.
+    /// Announces this node's shutdown and waits until it is safe. The wait also ends after <paramref name="limit"/>, or if the whole
+    /// cluster is stopping.
     /// </summary>
     public async Task<StopSafety> WaitAsync(TimeSpan limit, CancellationToken aborted)
     {
@@ -78,7 +78,7 @@ public sealed class StopCheck(
             var described = await _controller.DescribeQuorumAsync(announced);
             if (await quorum.Applied.WaitForAsync(described.HighWatermark, DefaultTimeout) != WaitOutcome.Reached)
                 return new StopSafety(["This node does not have the latest metadata."], []);
-            // The leader has its own log, so its time is the present.
+            // The leader is always caught up with its own log, so its timestamp is the current time.
             var wallClockMs = described.CurrentVoters.Max(voter => voter.LastCaughtUpTimestamp);
             var voters = described.CurrentVoters.ConvertAll(voter => new VoterAtStop(
                 new NodeId(voter.ReplicaId),
@@ -95,7 +95,7 @@ public sealed class StopCheck(
     private StopSafety Of(MetadataImage image, List<VoterAtStop> voters, List<NodeId> announced)
     {
         var first = announced.TakeWhile(node => node != self).ToList();
-        // A broker that hands over its leaderships stops, whatever it has announced.
+        // A broker in controlled shutdown is stopping, whether or not it has announced that.
         bool Stays(NodeId node) =>
             !first.Contains(node) && image.Brokers.GetValueOrDefault(node) is not { IsInControlledShutdown: true, IsFenced: false };
         var running = image

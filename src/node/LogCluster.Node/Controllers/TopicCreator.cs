@@ -6,8 +6,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Asks the controller for topics. It first completes internal ones from this broker's settings, which a controller of its own need not
-/// have. Throws as <see cref="ControllerClient"/> does. Thread-safe.
+/// Creates topics through the controller. It first fills in the defaults of internal topics from this broker's settings, which a dedicated
+/// controller may lack. Throws the exceptions of <see cref="ControllerClient"/>. Thread-safe.
 /// </summary>
 /// <param name="isOnlyNode">No other node is configured, so the replication factor may be smaller than configured.</param>
 public sealed class TopicCreator(ControllerClient controller, MetadataCache metadata, NodeConfig config, bool isOnlyNode)
@@ -16,7 +16,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
     internal Task<CreateTopicsResponse> CreateAsync(CreateTopicsRequest request, ClientCall call) =>
         controller.CreateTopicsAsync(Completed(request), call);
 
-    /// <summary>A topic with the default numbers of partitions and replicas.</summary>
+    /// <summary>Returns a topic specification with the default partition count and replication factor.</summary>
     public static CreateTopicsRequest.CreatableTopic WithDefaults(string name) =>
         new()
         {
@@ -26,8 +26,8 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
         };
 
     /// <summary>
-    /// A topic that a client has only asked for. It may be the reader of an AMQP queue that is not declared yet, so a topic with such a
-    /// name gets the partition and the replicas that the queue needs to adopt it.
+    /// Returns the specification for an auto-created topic. The client may be reading an AMQP queue that is not declared yet. A topic named
+    /// like a queue therefore gets the single partition and the replication factor that the queue requires to adopt it.
     /// </summary>
     internal CreateTopicsRequest.CreatableTopic PlanMissing(string name)
     {
@@ -35,7 +35,7 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
         var hasAmqp = config.AmqpListeners is [_, ..] || image.FindTopic(SystemTopic.AmqpTopology.Name) is not null;
         if (!hasAmqp || !name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal))
             return topic;
-        // An application of Kafka must not wait for a broker that only a queue needs.
+        // A Kafka application must not wait for a broker that only a queue requires.
         var replicas = Math.Min(QueueResources.ReplicationFactorIn(image, config), image.Brokers.Values.Count(broker => !broker.IsFenced));
         topic.NumPartitions = 1;
         topic.ReplicationFactor = (short)Math.Max(replicas, config.DefaultReplicationFactor);
@@ -43,11 +43,11 @@ public sealed class TopicCreator(ControllerClient controller, MetadataCache meta
         return topic;
     }
 
-    /// <summary>Creates an internal topic in this broker's own name.</summary>
+    /// <summary>Creates an internal topic with this broker's own identity.</summary>
     internal Task<CreateTopicsResponse> CreateAsync(SystemTopic kind) =>
         controller.CreateTopicsAsync(Completed(new() { Topics = [WithDefaults(kind.Name)] }));
 
-    /// <summary>Creates a topic that this broker needs itself. The metadata shows the result.</summary>
+    /// <summary>Tries to create a topic for this broker's own use. Callers check the metadata for the result.</summary>
     internal async Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic)
     {
         try

@@ -8,8 +8,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Creates and deletes topics for the clients of any protocol. It checks their permissions, asks the controller in their name, and audits
-/// the change. Each topic gets a result, also while no controller responds. Thread-safe.
+/// Creates and deletes topics for clients of any protocol. It checks permissions, calls the controller on the client's behalf, and audits
+/// the change. Each topic gets a result, even if no controller responds. Thread-safe.
 /// </summary>
 public sealed class TopicService(
     TopicCreator creator,
@@ -22,8 +22,8 @@ public sealed class TopicService(
     /// <summary>The first version of DeleteTopics that knows TOPIC_DELETION_DISABLED.</summary>
     private const short DisabledErrorVersion = 3;
 
-    /// <summary>Completes when this node knows the new topics, so the client's next request finds them.</summary>
-    /// <param name="request">Loses the topics that are denied.</param>
+    /// <summary>Creates topics, and waits until the local metadata contains them, so that the client's next request finds them.</summary>
+    /// <param name="request">Unauthorized topics are removed from this request.</param>
     /// <param name="version">The client's version of the request; by default the newest.</param>
     public async Task<CreateTopicsResponse> CreateAsync(Sender sender, CreateTopicsRequest request, short? version = null)
     {
@@ -47,13 +47,13 @@ public sealed class TopicService(
         return response;
     }
 
-    /// <summary>Creates the topics that a client has only asked for, as <c>auto.create.topics.enable</c> allows.</summary>
+    /// <summary>Auto-creates missing topics that a client has referenced (<c>auto.create.topics.enable</c>).</summary>
     public Task<CreateTopicsResponse> CreateMissingAsync(Sender sender, List<string> names) =>
         CreateAsync(sender, new() { Topics = names.ConvertAll(creator.PlanMissing) });
 
     /// <summary>
-    /// Completes when this node has closed the logs. Otherwise it could acknowledge records for a new topic of the same name, and delete
-    /// them with the old one. The parameters are those of <see cref="CreateAsync"/>.
+    /// Deletes topics, and waits until this node has closed their logs. Otherwise it could acknowledge records for a new topic of the same
+    /// name, and delete them with the old topic. The parameters match <see cref="CreateAsync"/>.
     /// </summary>
     public async Task<DeleteTopicsResponse> DeleteAsync(Sender sender, DeleteTopicsRequest request, short? version = null)
     {
@@ -72,7 +72,8 @@ public sealed class TopicService(
     }
 
     /// <summary>
-    /// Creates a topic that standing work needs, with the permissions of its owner if it has one. The metadata shows the result.
+    /// Tries to create a topic for background work, with the owner's permissions if there is an owner. Callers check the metadata for the
+    /// result.
     /// </summary>
     public Task TryCreateAsync(CreateTopicsRequest.CreatableTopic topic, Sender? owner) =>
         owner is null ? creator.TryCreateAsync(topic) : CreateAsync(owner.Value, new() { Topics = [topic] });
@@ -123,7 +124,9 @@ public sealed class TopicService(
             : denial;
     }
 
-    /// <summary>Repeats the controller's check, which a Kafka controller does not make.</summary>
+    /// <summary>
+    /// Rejects the deletion of a protected system topic. This repeats the controller's check, because a Kafka controller lacks it.
+    /// </summary>
     private Fault? CheckSystemTopic(string? topic) => SystemTopic.Find(topic, metadata.Current)?.FaultOfDeletion(metadata.Current);
 
     private async Task<DeleteTopicsResponse> DeleteAllowedAsync(DeleteTopicsRequest request, ClientCall call)

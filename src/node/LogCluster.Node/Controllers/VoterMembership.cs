@@ -11,16 +11,16 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// Keeps the place of this controller among the voters (KIP-853). A voter whose endpoints changed updates them at the leader. With
-/// <c>controller.quorum.auto.join.enable</c> an observer asks to become a voter, and first removes a voter with its id and another
-/// directory. Under kraft.version 0 a voter reports to each new leader once, which needs that for an upgrade. Like Kafka it checks after
-/// every fetch timeout, but more often until its first join. One loop, from start to stop.
+/// Maintains this controller's membership in the voter set (KIP-853). A voter sends changed endpoints to the leader. With
+/// <c>controller.quorum.auto.join.enable</c>, an observer requests to join, after removing any voter with its node id and another directory
+/// id. Under kraft.version 0, a voter reports once to each new leader, which requires that for an upgrade. As in Kafka, the check runs once
+/// per fetch timeout, but more often until the first join. One loop runs until the node stops.
 /// <para>
 /// Unlike Kafka, it ends this node if the voter with its id runs on another machine, and stays an observer until its next start if an
 /// operator has removed it. It asks the leader about both, because its own log may be far behind.
 /// </para>
 /// </summary>
-/// <param name="fail">Ends the node, with one plain sentence.</param>
+/// <param name="fail">Terminates the node with a message for the operator.</param>
 internal sealed partial class VoterMembership(
     RaftDriver raft,
     ControllerClient client,
@@ -33,31 +33,40 @@ internal sealed partial class VoterMembership(
     Action<Exception> fail
 )
 {
-    /// <summary>The checks of a new controller come this often: until it votes, the cluster depends on fewer nodes than it seems.</summary>
+    /// <summary>
+    /// The check interval of a new controller. It is short because the cluster has less redundancy until this controller votes.
+    /// </summary>
     private static readonly TimeSpan EagerPeriod = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>After so many such periods a join is in trouble, and neither haste nor waiting helps.</summary>
+    /// <summary>
+    /// The maximum number of short check intervals. A join that takes longer has a problem that fast retries do not solve.
+    /// </summary>
     private const int EagerPeriodsMax = 200;
 
     /// <summary>The last leader epoch in which this voter reported under kraft.version 0.</summary>
     private LeaderEpoch _updatedEpoch = LeaderEpoch.None;
 
-    /// <summary>The end of the log when this controller found itself among the voters; null while it is not.</summary>
+    /// <summary>The log end offset when this controller first saw itself in the voter set; null while it is not a voter.</summary>
     private long? _voterSinceOffset;
 
-    /// <summary>The leader has confirmed, since this start, that the controller is in a committed set of voters.</summary>
+    /// <summary>Whether the leader has confirmed, since startup, that this controller is in a committed voter set.</summary>
     private bool _hasJoined;
 
     private bool _staysObserver;
 
-    /// <summary>The last leader epoch in which it asked about the voter with its id, and since when, on the monotonic clock.</summary>
+    /// <summary>
+    /// The leader epoch in which this node is observing another voter with its id, and the monotonic time at which it began.
+    /// </summary>
     private (int Epoch, long SinceMs) _watch = (-1, 0);
 
     private RaftOptions Timers => settings.Quorum.Timers;
 
     private bool IsVoter => raft.Voters.Find(self.Key.Id)?.Key == self.Key;
 
-    /// <summary>A voter that stops at once for a feature level would cost the quorum a vote.</summary>
+    /// <summary>
+    /// Whether this controller should join automatically. It must support the feature levels, because a voter that terminates immediately
+    /// would cost the quorum a vote.
+    /// </summary>
     private bool Joins => settings.Quorum.JoinsByItself && features.IsSatisfied && !_staysObserver;
 
     public async Task RunAsync()
@@ -175,7 +184,8 @@ internal sealed partial class VoterMembership(
         quorum.CurrentVoters.Find(voter => voter.ReplicaId == key.Id.Value && voter.ReplicaDirectoryId == key.DirectoryId);
 
     /// <summary>
-    /// If this node ran on, its broker would take the id at the other machine's next restart, without that one's records.
+    /// Terminates this node because another running voter has its id. Otherwise its broker would take over the id at the other machine's
+    /// next restart, without that machine's records.
     /// </summary>
     private void OnTwinFound(ReplicaKey other)
     {
@@ -202,7 +212,9 @@ internal sealed partial class VoterMembership(
     )]
     private static partial void LogStaysObserver(ILogger logger);
 
-    /// <summary>Does nothing on the leader, nor before this node's log names the voters.</summary>
+    /// <summary>
+    /// Sends UpdateRaftVoter once per leader epoch. Does nothing on the leader, or until this node knows that it is a voter.
+    /// </summary>
     private async Task UpdateOnceAsync(bool isVoter)
     {
         var epoch = raft.LeaderEpoch;

@@ -17,10 +17,12 @@ namespace LogCluster.Node.Coordination;
 /// </summary>
 public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, NodeReplication replication, NodeRuntime runtime) : IDisposable
 {
-    /// <summary>Five clocks outvote two wrong ones, and the cost does not grow with the cluster.</summary>
+    /// <summary>
+    /// The maximum number of brokers to query. Five clocks outvote two wrong ones, and the cost does not grow with the cluster.
+    /// </summary>
     private const int PeersMax = 4;
 
-    /// <summary>Only drift requires periodic comparisons, because a step is detected locally.</summary>
+    /// <summary>The interval between comparisons. Only drift requires them, because a clock step is detected locally.</summary>
     private const long ComparisonIntervalMs = 300_000;
 
     /// <summary>Missing responses are reported only after this time, because the nodes of a cluster start one after another.</summary>
@@ -119,7 +121,9 @@ public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, Nod
         }
     }
 
-    /// <summary>The quorum leader reports its current time as its own last fetch, in Kafka too (KIP-836).</summary>
+    /// <summary>
+    /// Reads the active controller's clock. The quorum leader reports its current time as its own last fetch, as in Kafka (KIP-836).
+    /// </summary>
     private async Task<Sample?> QueryControllerAsync()
     {
         try
@@ -175,9 +179,11 @@ public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, Nod
     )]
     private static partial void LogDeletionResumed(ILogger logger);
 
-    /// <summary>The response of a node. Kafka and 0.11.0 brokers report no time.</summary>
+    /// <summary>
+    /// A node's wall clock minus the local monotonic clock. The offset is null for Kafka and 0.11.0 brokers, which report no time.
+    /// </summary>
     private sealed record Sample(NodeId Node, long? OffsetMs);
 
-    /// <summary>The cached search of one metadata image, which may visit every partition.</summary>
+    /// <summary>Caches whether a metadata image contains peer brokers, because the search may visit every partition.</summary>
     private sealed record PeerSearch(long ImageOffset, bool HasPeers);
 }

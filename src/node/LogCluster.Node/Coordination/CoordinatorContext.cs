@@ -31,7 +31,7 @@ public abstract class CoordinatorContext(SystemTopic topic, NodeId self, NodeRep
 
     public void OnLimitReached(TenantLimit limit) => runtime.Limits.Report(limit);
 
-    /// <summary>Other nodes have taken over these partitions.</summary>
+    /// <summary>Called when this node stops coordinating these partitions.</summary>
     public abstract void OnMoved(PartitionList partitions);
 
     /// <summary>Called when these partitions are loaded, with the number of objects in them.</summary>

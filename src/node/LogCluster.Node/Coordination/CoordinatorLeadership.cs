@@ -26,7 +26,9 @@ public sealed class CoordinatorLeadership(
     private readonly SortedDictionary<int, (Partition Partition, LeaderEpoch Epoch)> _led = [];
     private MetadataImage _previous = MetadataImage.Empty;
 
-    /// <summary>Call it after a log was created that could not be created before: this node may lead its partition.</summary>
+    /// <summary>
+    /// Re-evaluates leadership. Call it after a previously failed log creation succeeds, because this node may lead that partition.
+    /// </summary>
     public void Refresh()
     {
         lock (_lock)

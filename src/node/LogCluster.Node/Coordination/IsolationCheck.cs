@@ -20,7 +20,7 @@ public sealed class IsolationCheck(NodeId self, FencingGate gate, TimeSpan sessi
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(3);
 
-    /// <summary>The timeout includes the time for which the other broker's gate may hold a request.</summary>
+    /// <summary>The connections to other brokers. The timeout includes the time for which their fencing gate may delay a request.</summary>
     private readonly LeaderRouter _router = new(self, "isolation", gate.SilenceMax + Interval, replication, runtime);
     private readonly AsyncSignal _stop = new(runtime.Time);
     private volatile string? _reason;

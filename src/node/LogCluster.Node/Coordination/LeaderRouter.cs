@@ -25,7 +25,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
     public bool IsStopped => _stop.IsCancellationRequested;
 
     /// <summary>
-    /// Returns the leader by the newest metadata: <see cref="NodeId.None"/> without one, and null for a partition that does not exist.
+    /// Returns the leader in the latest metadata: <see cref="NodeId.None"/> if there is no leader, or null if the partition does not exist.
     /// </summary>
     public NodeId? LeaderOf(TopicPartition partition) =>
         replication.Image.FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;

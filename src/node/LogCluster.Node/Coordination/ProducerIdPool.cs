@@ -58,7 +58,10 @@ public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch, TimeProv
 
     public void StopPrefetching() => _wakes.Close();
 
-    /// <summary>From now on neither this broker nor the controller gives out a lower id. False while no controller agrees.</summary>
+    /// <summary>
+    /// Ensures that neither this broker nor the controller allocates an id below <c>firstIdMin</c> from now on. Returns false if no
+    /// controller confirms this.
+    /// </summary>
     public async Task<bool> TrySkipToAsync(long firstIdMin)
     {
         using var turn = await _allocation.AcquireAsync();

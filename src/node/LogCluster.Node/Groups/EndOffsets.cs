@@ -10,15 +10,15 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Groups;
 
 /// <summary>
-/// Looks up offsets in any partitions: on this node where it leads, otherwise with ListOffsets. Partitions without a leader that responds
-/// are missing from the results. Thread-safe.
+/// Looks up partition offsets: locally if this node is the leader, otherwise with ListOffsets. The results omit partitions whose leader
+/// does not respond. Thread-safe.
 /// </summary>
 /// <param name="metadata">With it, the leaders of tiered topics are also asked for <see cref="ReadableOffsets.UnreadableEnd"/>.</param>
 public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, MetadataCache? metadata = null)
 {
     private const short ListOffsetsVersion = 9;
 
-    /// <summary>A report is read by a dashboard, which does not wait long.</summary>
+    /// <summary>The lookup timeout. It is short because a dashboard is waiting for the report.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
     public async Task<IReadOnlyDictionary<TopicPartition, ReadableOffsets>> FindAsync(IEnumerable<TopicPartition> asked)
@@ -31,7 +31,7 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
         return found.ToDictionary();
     }
 
-    /// <summary>The first committed record from each position on. A leader of Kafka finds none.</summary>
+    /// <summary>Finds the first committed record at or after each position. A leader that runs Kafka finds none.</summary>
     public async Task<Dictionary<LogPosition, FirstRecord>> FindFirstAsync(IEnumerable<LogPosition> asked)
     {
         var byPartition = asked.Distinct().OrderBy(position => position.Offset).ToLookup(position => position.Partition);
@@ -130,7 +130,7 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
 }
 
 /// <summary>The log start offset, the last stable offset and the high watermark of a partition.</summary>
-/// <param name="UnreadableEnd">A failing bucket holds back the records below this offset; 0 for none.</param>
+/// <param name="UnreadableEnd">Records below this offset are unreadable because the object store is failing; 0 if there are none.</param>
 public sealed record ReadableOffsets(long Start, long StableEnd, long End, long UnreadableEnd);
 
 public sealed record LogPosition(TopicPartition Partition, long Offset);

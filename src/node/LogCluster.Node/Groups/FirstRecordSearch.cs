@@ -5,19 +5,24 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Groups;
 
 /// <summary>
-/// Finds the first record that a read_committed consumer gets from some offset on, and reads only headers for that. One instance serves
-/// one request or one sample, and bounds the work for all its offsets together. Not thread-safe.
+/// Finds the first record that a read_committed consumer would receive from an offset, by reading only batch headers. One instance serves
+/// one request or sample, and limits the total work for all its offsets. Not thread-safe.
 /// </summary>
 public sealed class FirstRecordSearch
 {
-    /// <summary>Each offset may pass so many batches, such as a marker, even when the others have used up what they share.</summary>
+    /// <summary>
+    /// The number of batches, such as transaction markers, that each search may read even after the shared budget is exhausted.
+    /// </summary>
     private const int OwnBatchesMax = 3;
 
     private const int SharedBatchesMax = 10_000;
 
     private int _sharedBatches;
 
-    /// <summary>The last search. Many groups stand before the same aborted batches, so ascending offsets continue from its end.</summary>
+    /// <summary>
+    /// The range that the previous search skipped. Many groups are positioned before the same aborted batches, so a search within this
+    /// range resumes at its end.
+    /// </summary>
     private (Partition? Partition, long FromOffset, long ToOffset) _passed;
 
     public FirstRecord Find(Partition partition, long offset)
@@ -50,12 +55,13 @@ public sealed class FirstRecordSearch
         }
         catch (IOException)
         {
-            // The partition deals with its own disk.
+            // The partition handles its own disk failures.
         }
 
         return new(offset, -1);
     }
 }
 
-/// <param name="TimestampMs">The largest of its batch; -1 if the search has stopped at the offset without a record.</param>
+/// <summary>The offset and timestamp at which a search for the first readable record ended.</summary>
+/// <param name="TimestampMs">The maximum timestamp of the record's batch; -1 if the search stopped without finding a record.</param>
 public sealed record FirstRecord(long Offset, long TimestampMs);

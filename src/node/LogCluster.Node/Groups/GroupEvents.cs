@@ -5,10 +5,10 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Groups;
 
-/// <summary>What a group coordinator logs.</summary>
+/// <summary>The log messages of the group and share coordinators.</summary>
 public static partial class GroupEvents
 {
-    /// <summary>A group may have hundreds of members.</summary>
+    /// <summary>The maximum number of members named in a log line. A group may have hundreds.</summary>
     private const int MembersMax = 8;
 
     public static void Report(this ILogger logger, GroupRebalance rebalance)

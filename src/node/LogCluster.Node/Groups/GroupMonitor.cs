@@ -7,12 +7,14 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Node.Groups;
 
 /// <summary>
-/// Samples the groups that this node coordinates, remembers their progress, and judges them. A new coordinator begins without a memory.
-/// Thread-safe.
+/// Monitors the groups that this node coordinates: samples them, tracks their progress and evaluates their status. A new coordinator starts
+/// without history. Thread-safe.
 /// </summary>
 public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int verdictsMax, TimeProvider time)
 {
-    /// <summary>A request gets no further statuses beyond so many partitions, which take about 5 MB. Its client retries.</summary>
+    /// <summary>
+    /// The number of partitions, about 5 MB, after which a request receives no further group statuses. The client retries for the rest.
+    /// </summary>
     private const int JudgedPartitionsMax = 5_000;
 
     private static int GroupsPerStep => Knob.Of(500);
@@ -40,15 +42,19 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
 
     public void OnRebalanced(string groupId) => Change(groupId, memory => memory with { RebalancingSinceMs = null, Awaited = "" });
 
-    /// <summary>The notes on distinct groups, in their order. Those of a group are null if this node cannot serve it now.</summary>
-    /// <param name="isVisible">Selects the topics that the caller may see. A status rests on these alone.</param>
+    /// <summary>
+    /// Returns diagnostics for distinct groups, in the order given. An entry is null if this node cannot currently serve the group.
+    /// </summary>
+    /// <param name="isVisible">Selects the topics that the caller may see. The status is based only on these topics.</param>
     public async Task<List<GroupNotes?>> NotesOfAsync(List<string> groupIds, bool withVerdicts, Func<string, bool> isVisible)
     {
         var verdicts = withVerdicts && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [];
         return await groupIds.Select(groupId => NotesOfAsync(groupId, verdicts.GetValueOrDefault(groupId), isVisible)).InOrderAsync();
     }
 
-    /// <summary>Judges a fresh sample, so that a caller sees its own reset. Only the regular samples enter the memory.</summary>
+    /// <summary>
+    /// Evaluates group statuses from a fresh sample, so that a caller sees its own offset reset. Only periodic samples enter the history.
+    /// </summary>
     private async Task<Dictionary<string, GroupVerdict>> JudgeNowAsync(
         List<string> groupIds,
         GroupSampler sampler,
@@ -89,7 +95,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
         };
     }
 
-    /// <summary>Completes after <see cref="Stop"/>.</summary>
+    /// <summary>Samples and evaluates the groups periodically until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync(GroupSampler sampler)
     {
         _sampler = sampler;
@@ -132,7 +138,10 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
         ];
     }
 
-    /// <summary>A group that has passed the end of its last sample is healthy, so busy groups cost no reads.</summary>
+    /// <summary>
+    /// Returns whether the first unread record must be looked up. A group that has passed the end offset of its previous sample is healthy,
+    /// so busy groups cause no reads.
+    /// </summary>
     private bool NeedsRecord(string groupId, PartitionSample partition) =>
         MemoryOf(groupId).Tracks.GetValueOrDefault(partition.Id) is not { Marks: [.., var last] } || partition.Position < last.EndOffset;
 
@@ -140,7 +149,8 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     {
         lock (_lock)
         {
-            // A memory holds times of day, which statuses show. After a step they would make a healthy group look stuck for hours.
+            // The history contains wall-clock times, which statuses display. After a clock step, a healthy group would look stuck for
+            // hours.
             if (_wallClock.TakeStep())
                 _memories.Clear();
             return _memories.GetValueOrDefault(groupId) ?? new(windowMs);

@@ -22,23 +22,28 @@ public sealed class GroupSampler(
     TimeProvider time
 )
 {
-    /// <summary>So many groups are read side by side for a request. Each may list thousands of partitions.</summary>
+    /// <summary>The number of groups that a request reads concurrently. Each may list thousands of partitions.</summary>
     private const int GroupsAtOnce = 16;
 
     /// <summary>
-    /// The first unread records that were asked for lately, so a group that stands still costs no further reads. A new topic may have the
-    /// name of a deleted one, so the key has its id.
+    /// Caches recent lookups of first unread records, so that a stalled group causes no further reads. The key includes the topic id,
+    /// because a new topic may reuse a deleted topic's name.
     /// </summary>
     private volatile ConcurrentDictionary<(Uuid? TopicId, LogPosition Position), FirstRecord> _recent = new();
 
     private volatile ConcurrentDictionary<(Uuid? TopicId, LogPosition Position), FirstRecord> _former = new();
 
-    /// <summary>Omits groups that this node cannot serve now. It reads commits before high watermarks, so no lag is negative.</summary>
-    /// <param name="needsRecord">By group id. Without its first unread record, a partition has no age and counts as readable.</param>
+    /// <summary>
+    /// Samples groups, omitting those that this node cannot currently serve. It reads committed offsets before high watermarks, so lag is
+    /// never negative.
+    /// </summary>
+    /// <param name="needsRecord">
+    /// Selects, by group id and partition, where to look up the first unread record. Other partitions have no age and count as readable.
+    /// </param>
     public async Task<List<GroupSample>> SampleAsync(IEnumerable<string> groupIds, Func<string, PartitionSample, bool> needsRecord) =>
         await SampleAsync([.. (await groupIds.Select(ReadAsync).InOrderAsync()).OfType<GroupPositions>()], needsRecord);
 
-    /// <summary>Samples only the first groups, until they have so many partitions together.</summary>
+    /// <summary>Samples groups in order until their total partition count reaches <c>partitionsMax</c>.</summary>
     public async Task<List<GroupSample>> SampleFirstAsync(IEnumerable<string> groupIds, int partitionsMax)
     {
         var found = new List<GroupPositions>();
@@ -89,7 +94,9 @@ public sealed class GroupSampler(
     private static LogPosition? PositionOf(PartitionSample partition) =>
         partition.Lag.FirstUnreadOffset is { } offset ? new(partition.Id, offset) : null;
 
-    /// <summary>A search that has found nothing continues where it stopped.</summary>
+    /// <summary>
+    /// Finds the first unread record at each position, using the cache. A search that found nothing resumes where it stopped.
+    /// </summary>
     private async Task<Dictionary<LogPosition, FirstRecord>> FindRecordsAsync(IEnumerable<LogPosition> positions)
     {
         var image = metadata.Current;
@@ -129,6 +136,7 @@ public sealed class GroupSampler(
         return new(groupId, summary, [.. read], States: null);
     }
 
+    /// <summary>A group's members and consumption positions, before they are compared with the logs.</summary>
     /// <param name="States">Null unless it is a share group.</param>
     private sealed record GroupPositions(
         string Id,
@@ -178,7 +186,9 @@ public sealed class GroupSampler(
     }
 }
 
-/// <summary>Tells how far share groups have come. Unlike committed offsets, their positions are not in the group coordinator.</summary>
+/// <summary>
+/// Reports the progress of share groups. Unlike committed offsets, their positions are not stored in the group coordinator.
+/// </summary>
 public interface IShareProgress
 {
     /// <summary>The states of a group that this node coordinates. Unknown partitions have <see cref="ShareState.None"/>.</summary>
@@ -186,7 +196,7 @@ public interface IShareProgress
     Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked);
 }
 
-/// <summary>The states of a share group by partition. With an error there are none, unless its cause is that some are offline.</summary>
+/// <summary>A share group's state for each partition. The list is empty on error, unless the error is due to offline partitions.</summary>
 public sealed record ShareProgress(ErrorCode Error, List<(TopicPartition Id, ShareState State)> States)
 {
     /// <summary>The partitions whose share coordinator cannot be reached. Their states are <see cref="ShareState.None"/>.</summary>

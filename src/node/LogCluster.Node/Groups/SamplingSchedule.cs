@@ -8,7 +8,7 @@ namespace LogCluster.Node.Groups;
 /// </summary>
 internal sealed class SamplingSchedule
 {
-    /// <summary>So many unused groups cost too little to make them wait.</summary>
+    /// <summary>The minimum number of unused groups sampled per round. Sampling this many is too cheap to defer.</summary>
     private const int UnusedPerRoundMin = 500;
 
     /// <summary>The groups whose last status was <see cref="Condition.Stopped"/>, with the round of that status.</summary>
@@ -19,7 +19,7 @@ internal sealed class SamplingSchedule
     /// <summary>True in the last round of each window. Since the previous such round, every group has had its turn.</summary>
     public bool IsWindowOver => _round % GroupMemory.SamplesPerWindow == 0;
 
-    /// <summary>Begins a round. The groups that rest in it keep their status.</summary>
+    /// <summary>Starts a round, and returns the groups to sample and the groups to skip. Skipped groups retain their status.</summary>
     public (List<string> Sampled, List<string> Resting) Next(IEnumerable<(string Id, bool HasMembers)> groups)
     {
         _round++;

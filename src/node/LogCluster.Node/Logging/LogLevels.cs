@@ -27,7 +27,7 @@ public sealed class LogLevels
 {
     public const string Root = "root";
 
-    /// <summary>Kafka's names, with the level that has the same meaning in .NET.</summary>
+    /// <summary>Maps Kafka log level names to .NET log levels.</summary>
     private static readonly (string Name, LogLevel Level)[] Names =
     [
         ("FATAL", LogLevel.Critical),
@@ -40,11 +40,11 @@ public sealed class LogLevels
 
     private static readonly LogArea[] Areas = Enum.GetValues<LogArea>();
 
-    /// <summary>Areas without a level of their own have <see cref="LogLevel.None"/>.</summary>
+    /// <summary>The level override of each area; <see cref="LogLevel.None"/> means that the area inherits the root level.</summary>
     private readonly int[] _own = [.. Areas.Select(_ => (int)LogLevel.None)];
     private volatile LogLevel _root = LogLevel.Information;
 
-    /// <summary>Kafka's names of the levels.</summary>
+    /// <summary>The valid level names, as Kafka spells them.</summary>
     public static IEnumerable<string> ValidLevels => Names.Select(level => level.Name);
 
     /// <summary>The loggers with their levels, the root first.</summary>
@@ -100,7 +100,7 @@ public sealed class LogLevels
         return true;
     }
 
-    /// <summary>The area then has the level of the root.</summary>
+    /// <summary>Removes a logger's level override, so that it inherits the root level.</summary>
     public void Reset(string logger) => Volatile.Write(ref _own[(int)AreaOf(logger)!.Value], (int)LogLevel.None);
 
     private static LogArea? AreaOf(string logger)

@@ -4,10 +4,10 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Logging;
 
-/// <summary>A line of the log as people read it, without its time. The console and the simulator print the same.</summary>
+/// <summary>Formats a human-readable log line without its timestamp. Console output and the simulator share this format.</summary>
 public static class LogLine
 {
-    /// <summary>The generator of log methods names an event after its method.</summary>
+    /// <summary>The prefix to strip from event names. The logging source generator names each event after its method.</summary>
     private const string MethodPrefix = "Log";
 
     public static string Of(LogLevel level, string area, EventId id, string message) =>
@@ -22,7 +22,7 @@ public static class LogLine
         : name.StartsWith(MethodPrefix, StringComparison.Ordinal) ? name[MethodPrefix.Length..]
         : name;
 
-    /// <summary>Removes line breaks and other control characters, which names that clients choose may have.</summary>
+    /// <summary>Replaces line breaks and other control characters with spaces, because client-supplied names may contain them.</summary>
     public static string Printable(string text)
     {
         if (!text.Any(char.IsControl))
@@ -51,7 +51,8 @@ public readonly record struct PartitionList(int Count, string Text)
 {
     private const int NamedMax = 3;
 
-    /// <param name="partitions">At least one, with whatever a reader needs to know of it.</param>
+    /// <summary>Summarizes partitions for a log line.</summary>
+    /// <param name="partitions">At least one partition. The string form of each item is printed, and may include details.</param>
     public static PartitionList Of<T>(IReadOnlyCollection<T> partitions) =>
         new(
             partitions.Count,

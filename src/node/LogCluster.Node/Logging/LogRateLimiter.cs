@@ -1,13 +1,13 @@
 namespace LogCluster.Node.Logging;
 
 /// <summary>
-/// Limits the lines that clients cause. Each owner, such as a user or an address, has its own allowance, so the noise of one hides nothing
-/// of another. The same line appears once a minute. The rest is counted, and reported for each owner when the minute ends. Thread-safe.
+/// Rate-limits log lines that clients cause. Each owner, such as a user or an address, has a separate limit, so a noisy owner cannot hide
+/// another. Identical lines appear once per minute. Suppressed lines are counted and reported per owner when the minute ends. Thread-safe.
 /// </summary>
-/// <typeparam name="TLine">Tells the lines of an owner apart.</typeparam>
+/// <typeparam name="TLine">The key that identifies identical lines of one owner.</typeparam>
 /// <param name="ownersMax">Further owners in a minute share one allowance, under the name "others".</param>
-/// <param name="linesMax">The different lines of one owner in a minute.</param>
-/// <param name="summarise">Gets the number of lines that were left out, and their owner.</param>
+/// <param name="linesMax">The maximum number of distinct lines per owner per minute.</param>
+/// <param name="summarise">Receives the number of suppressed lines and their owner.</param>
 internal sealed class LogRateLimiter<TLine>(int ownersMax, int linesMax, TimeProvider time, Action<long, string> summarise)
 {
     private readonly Lock _lock = new();

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Logging;
 
-/// <summary>What a node logs about its own life.</summary>
+/// <summary>The log messages for node startup, shutdown and ignored settings.</summary>
 public static partial class NodeEvents
 {
     [LoggerMessage(

@@ -28,8 +28,8 @@ public sealed class NodeLogging
         private readonly RepeatedEvents _repeated = new(output, time);
 
         /// <summary>
-        /// True for the events that are logged however often they repeat. Each of these names another loss or is for the audit, and its
-        /// source already limits how often it repeats.
+        /// Returns whether an event is exempt from suppression. Each such event reports a distinct loss or belongs to the audit log, and
+        /// its source already limits its rate.
         /// </summary>
         private static bool IsNeverLeftOut(EventId eventId) =>
             eventId.Id
@@ -57,13 +57,13 @@ public sealed class NodeLogging
         {
             try
             {
-                // Debug lines are for somebody who wants to see each event.
+                // Debug lines are never suppressed, because their reader wants every event.
                 if (IsEnabled(logLevel) && (logLevel < LogLevel.Information || IsNeverLeftOut(eventId) || _repeated.MayLog(eventId)))
                     output.Log(logLevel, eventId, state, exception, formatter);
             }
             catch (Exception e) when (e.GetBaseException() is OutOfMemoryException)
             {
-                // The line is lost. Its caller may be recovering from the same shortage, and must get to the end of that.
+                // Drop the line. The caller may be recovering from the same memory shortage, and must finish doing so.
             }
         }
     }

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Logging;
 
 /// <summary>
-/// Keeps one kind of event from filling the log. After some lines within a period the rest are only counted, and one line at the end of the
-/// period says how many. While an event continues like that, its periods become longer. Thread-safe.
+/// Prevents one event type from flooding the log. Beyond a limit per period, lines are only counted, and a summary reports the count when
+/// the period ends. The period grows while the flood continues. Thread-safe.
 /// </summary>
 internal sealed partial class RepeatedEvents(ILogger output, TimeProvider time)
 {

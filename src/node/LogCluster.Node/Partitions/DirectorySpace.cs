@@ -15,7 +15,8 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// A quota may be exhausted although the disk has space, so a directory must also be without a refused write for this long.
+    /// How long a directory must have no rejected write before it counts as recovered. Free space alone is insufficient, because a disk
+    /// quota may be exhausted.
     /// </summary>
     private static readonly TimeSpan QuietMin = TimeSpan.FromSeconds(3);
 
@@ -33,7 +34,7 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
         }
     }
 
-    /// <summary>A change in the directory failed because its disk is full.</summary>
+    /// <summary>Records that a write to the directory failed because its disk is full.</summary>
     public void OnFull(LogDirectory directory)
     {
         lock (_lock)
@@ -51,7 +52,7 @@ public sealed partial class DirectorySpace(TimeProvider time, ILogger logger)
         _wakes.Set();
     }
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Monitors full directories until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync()
     {
         while (!_wakes.IsClosed)

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Notices a disk that neither fails nor responds (<c>log.dir.failure.timeout.ms</c>), and that it responds again. It takes no lock of a
-/// log or a partition: the threads that wait for the disk hold those. Started and stopped once.
+/// Detects when a disk stalls, meaning that it neither fails nor responds (<c>log.dir.failure.timeout.ms</c>), and when it recovers. It
+/// takes no log or partition locks, because the blocked threads hold them. Started and stopped once.
 /// </summary>
 public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpan limit, TimeProvider time, ILogger logger)
 {
@@ -24,8 +24,8 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
     public IEnumerable<string> Reasons =>
         _stalled.Select(path => $"The disk of {path} has not responded for {new Duration(limit)} (log.dir.failure.timeout.ms).");
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
-    /// <param name="looked">Called after each look, with whether a disk is stalled. It must not wait for a disk.</param>
+    /// <summary>Checks the directories periodically until <see cref="Stop"/> is called.</summary>
+    /// <param name="looked">Called after each check, with whether any disk is stalled. It must not block on disk I/O.</param>
     public async Task RunAsync(Action<bool> looked)
     {
         var interval = TimeSpan.FromTicks(Math.Clamp(limit.Ticks / LooksPerLimit, IntervalMin.Ticks, IntervalMax.Ticks));

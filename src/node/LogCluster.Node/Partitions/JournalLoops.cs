@@ -5,9 +5,9 @@ using LogCluster.Storage.Directories;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Runs the journal of one log directory, for topics with flush.policy=group. One loop makes its entries durable, after which producers get
-/// their responses. A second does that for the logs that bypass it. The third flushes logs and deletes old files. All sleep without
-/// such topics. Started and stopped once.
+/// Runs the three journal loops of one log directory, for topics with <c>flush.policy=group</c>. The first flushes journal entries, which
+/// releases the produce responses. The second flushes logs that bypass the journal. The third flushes journaled logs and deletes old files.
+/// All are idle without such topics. Started and stopped once.
 /// </summary>
 public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
 {
@@ -46,6 +46,9 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
         _maintenanceDue.Close();
     }
 
+    /// <summary>
+    /// Runs one iteration whenever the loop is signaled or its delay elapses, until it stops or the directory goes offline.
+    /// </summary>
     /// <param name="turn">Returns the time after which the next turn is due without a wake-up.</param>
     private async Task RunAsync(AsyncSignal wakes, Func<TimeSpan> turn)
     {
@@ -56,7 +59,7 @@ public sealed class JournalLoops(LogDirectory directory, NodeRuntime runtime)
             {
                 var pause = turn();
 
-                // Loops that always have work must not keep all threads of the pool from timers and state machines.
+                // Yield, so that busy loops do not starve timers and state machines of pool threads.
                 if (wakes.Version > known)
                     await Task.Yield();
                 await wakes.WaitAsync(known, pause);

@@ -10,18 +10,18 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Compacts the logs of topics with <c>cleanup.policy=compact</c>, those with the largest new part first. A log that cannot be compacted is
-/// reported and tried again later, and does not keep the others waiting. Changes of <c>log.cleaner.*</c> need no restart. Started once;
-/// thread-safe.
+/// Compacts the logs of topics with <c>cleanup.policy=compact</c>: overdue logs first, then by highest dirty ratio. A failed compaction is
+/// reported and retried later, without delaying other logs. Changes to <c>log.cleaner.*</c> require no restart, except
+/// <c>log.cleaner.enable</c>. Started once; thread-safe.
 /// </summary>
 public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
-    /// <summary>Bytes to read before other tasks get the thread.</summary>
+    /// <summary>The number of bytes to read before yielding the thread.</summary>
     private static int StepBytes => Knob.Of(1 << 20);
 
     private const long FailureIntervalMs = 600_000;
 
-    /// <summary>The longest wait of the cleaner, whatever the settings say. It then looks at them again.</summary>
+    /// <summary>The maximum time that the cleaner sleeps before it rereads its settings, whatever backoff they specify.</summary>
     private const double PauseMsMax = 3_600_000;
 
     private readonly Lock _lock = new();
@@ -33,17 +33,17 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     /// <summary>Advances when the settings change or a compaction ends.</summary>
     private readonly AsyncSignal _wakes = new(runtime.Time);
 
-    /// <summary>Belongs to the loop.</summary>
+    /// <summary>The running compactions. Only the cleaner loop accesses this list.</summary>
     private readonly List<Task> _compactions = [];
 
     /// <summary>
-    /// What the last look at all logs found, the dirtiest first. A look before each compaction would cost the square of their number.
+    /// The logs that the last scan found due, dirtiest first. Scanning before every compaction would take quadratic time.
     /// </summary>
     private Queue<Partition> _due = new();
 
     private Task _running = Task.CompletedTask;
 
-    /// <summary>Logs whose last compaction failed.</summary>
+    /// <summary>The number of logs whose last compaction failed.</summary>
     public int FailedCount
     {
         get
@@ -146,7 +146,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
             : null;
 
     /// <summary>
-    /// Finds the part of a log that can be compacted. Null also for a log that cannot be read. The others do not wait for it.
+    /// Finds the compactable range of a log. An unreadable log is reported and returns null, so that it does not block other logs.
     /// </summary>
     private CompactionRange? FindRange(Partition partition, long wallClockMs)
     {
@@ -216,7 +216,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
             bytes += step;
             if (bytes < StepBytes)
                 continue;
-            // Maintenance deletes the files of the segments that were replaced, and an idle partition has no other reason for it.
+            // Schedule maintenance to delete the replaced segment files. Nothing else would trigger it for an idle partition.
             partition.SignalChange();
             await ThrottleAsync(bytes, stepStartedAt);
             (bytes, stepStartedAt) = (0, runtime.Time.GetTimestamp());
@@ -232,7 +232,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         );
     }
 
-    /// <summary>Waits until these bytes fit the rate, which all running compactions share.</summary>
+    /// <summary>Waits as required by the cleaner's I/O throughput limit, which all running compactions share.</summary>
     private async Task ThrottleAsync(int bytes, long startedAt)
     {
         await Task.Yield();

@@ -11,12 +11,12 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Retention, flushes, checkpoints and the deletion of old files: one loop with a queue of deadlines. A partition is in the queue when it
-/// changed, or when its log will need something. Idle partitions cost nothing. All deadlines are on the monotonic clock.
+/// Runs retention, flushes, checkpoints and file deletion in one loop with a deadline queue. A partition is queued when it changes or its
+/// log has future work, so idle partitions cost nothing. All deadlines use the monotonic clock.
 /// </summary>
 public sealed partial class LogMaintenance : IDisposable
 {
-    /// <summary>Partitions to maintain before other tasks get the thread.</summary>
+    /// <summary>The number of partitions to maintain before yielding the thread.</summary>
     private static int PartitionsPerTurnMax => Knob.Of(256);
 
     private static readonly TimeSpan TurnInterval = TimeSpan.FromSeconds(1);
@@ -39,8 +39,7 @@ public sealed partial class LogMaintenance : IDisposable
     private readonly Dictionary<Partition, PartitionMaintenance> _byPartition = [];
 
     /// <summary>
-    /// The partitions, by their next deadline. Each partition is here at most once: a deadline of next week must not stay behind when an
-    /// earlier one takes its place.
+    /// The partitions, ordered by next deadline. Each appears at most once, so an earlier deadline replaces a distant one.
     /// </summary>
     private readonly SortedSet<PartitionMaintenance> _queue = new(
         Comparer<PartitionMaintenance>.Create((a, b) => a.Place.CompareTo(b.Place))
@@ -124,7 +123,10 @@ public sealed partial class LogMaintenance : IDisposable
         }
     }
 
-    /// <summary>Compaction does not wait for log.initial.task.delay.ms, and it needs durable segments.</summary>
+    /// <summary>
+    /// Waits for <c>log.initial.task.delay.ms</c>. Compacted logs are flushed meanwhile, because compaction starts immediately and requires
+    /// durable segments.
+    /// </summary>
     private async Task WaitInitiallyAsync()
     {
         var startedAt = _time.GetTimestamp();
@@ -134,17 +136,19 @@ public sealed partial class LogMaintenance : IDisposable
                 Try(partition.TopicPartition.ToString(), () => partition.Log.FlushIfDue(MonotonicMs));
             foreach (var partition in _partitions.All)
                 _removals.Report(partition);
-            // A volume that comes too late is mounted in just these first seconds.
+            // Check the directories now, because a late volume mount happens in these first seconds.
             FindFull();
             await Task.Delay(left < TurnInterval ? left : TurnInterval, _time, _stop.Token);
         }
     }
 
-    /// <summary>Asks each disk for its space, which also fails a directory that is no longer the one that the node locked.</summary>
+    /// <summary>
+    /// Returns the directories whose disk is full. The check also fails a directory that is no longer the one that the node locked.
+    /// </summary>
     private List<LogDirectory> FindFull() =>
         [.. _directories.Online.Where(directory => !directory.HasFreeSpace && directory.Fault is null)];
 
-    /// <summary>A changed partition is due at once.</summary>
+    /// <summary>Schedules a changed partition for immediate maintenance.</summary>
     private void Schedule(Partition partition, long monotonicMs)
     {
         _recoveryPoints.IsStale = _highWatermarks.IsStale = true;
@@ -154,7 +158,9 @@ public sealed partial class LogMaintenance : IDisposable
         Enqueue(maintenance, monotonicMs);
     }
 
-    /// <summary>Records and producers age by the wall clock, so after a step their deadlines are wrong.</summary>
+    /// <summary>
+    /// Reschedules all queued partitions after a wall clock step, which invalidates retention and producer expiry deadlines.
+    /// </summary>
     private void RescheduleAll(long monotonicMs)
     {
         foreach (var maintenance in _queue.ToList())
@@ -171,7 +177,7 @@ public sealed partial class LogMaintenance : IDisposable
             _queue.Add(maintenance);
     }
 
-    /// <summary>Does the upkeep that is due. False when more partitions are due than one turn handles.</summary>
+    /// <summary>Maintains the partitions that are due. Returns false if the per-turn limit was reached, so more may be due.</summary>
     private bool TryCatchUp()
     {
         var monotonicMs = MonotonicMs;
@@ -203,7 +209,8 @@ public sealed partial class LogMaintenance : IDisposable
     }
 
     /// <summary>
-    /// The disk is full: deletes at once what may be deleted, without waiting for the next round of retention or file.delete.delay.ms.
+    /// Frees space on a full disk by deleting eligible data now, without waiting for the next retention check or
+    /// <c>file.delete.delay.ms</c>.
     /// </summary>
     private void Free(LogDirectory directory)
     {
@@ -222,8 +229,8 @@ public sealed partial class LogMaintenance : IDisposable
     }
 
     /// <summary>
-    /// Returns false if the action failed. Nothing escapes, so a failure in one log or file does not delay the others. A log that was
-    /// deleted meanwhile needs nothing.
+    /// Runs a maintenance action, and returns false if it failed. Never throws, so one log or file cannot delay the others. A concurrently
+    /// deleted log counts as a success.
     /// </summary>
     /// <param name="unit">The log or file, for the report.</param>
     private bool Try(string unit, Action action)
@@ -281,7 +288,9 @@ public sealed partial class LogMaintenance : IDisposable
     }
 }
 
-/// <summary>Partitions whose log or settings changed since the last look. Each partition is here at most once. Thread-safe.</summary>
+/// <summary>
+/// Collects the partitions whose log or settings changed since the last maintenance pass, without duplicates. Thread-safe.
+/// </summary>
 public sealed class ChangedPartitions
 {
     private readonly Lock _lock = new();
@@ -293,7 +302,7 @@ public sealed class ChangedPartitions
             _changed.Add(partition);
     }
 
-    /// <summary>Removes and returns all of them, in the order of their changes. Their next change is noted again.</summary>
+    /// <summary>Removes and returns the changed partitions in order of change. A partition is added again when it next changes.</summary>
     public IReadOnlyList<Partition> Drain()
     {
         List<Partition> drained;

@@ -8,24 +8,24 @@ using LogCluster.Storage;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// Reads the sealed segments of all logs again and again, slowly, and reports damage while other replicas still have the records.
-/// <c>logcluster.scrub.bytes.per.second</c> limits it, and 0 stops it. Started and stopped once.
+/// Scans the sealed segments of all logs in the background, to detect corruption while other replicas still have the records.
+/// <c>logcluster.scrub.bytes.per.second</c> limits the throughput, and 0 disables scrubbing. Started and stopped once.
 /// </summary>
 public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, NodeRuntime runtime) : IDisposable
 {
     /// <summary>Bytes to read before a pause.</summary>
     private static int StepBytes => Knob.Of(1 << 20);
 
-    /// <summary>How soon a change of the settings has an effect.</summary>
+    /// <summary>The maximum delay before a settings change takes effect.</summary>
     private static readonly TimeSpan SettingsInterval = TimeSpan.FromSeconds(30);
 
-    /// <summary>A shorter delay would return at once, and the loop would keep its thread.</summary>
+    /// <summary>The minimum delay. A shorter delay would complete immediately, and the loop would never yield its thread.</summary>
     private static readonly TimeSpan PauseMin = TimeSpan.FromMilliseconds(1);
 
     private readonly CancellationTokenSource _stop = new();
     private Task _running = Task.CompletedTask;
 
-    /// <summary>Read since the last pause.</summary>
+    /// <summary>The bytes read since the last pause.</summary>
     private int _unpausedBytes;
 
     private long BytesPerSecond => live.Current.ScrubBytesPerSecond;
@@ -48,7 +48,7 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
             while (true)
             {
                 var startedAt = runtime.Time.GetTimestamp();
-                // Each start begins with another log, so that a node that restarts often reaches all of them, too.
+                // Vary the first log, so that a frequently restarted node still reaches all logs.
                 var all = partitions.All;
                 var first = (int)(runtime.WallClockMs % Math.Max(1, all.Count));
                 foreach (var partition in all.Skip(first).Concat(all.Take(first)))
@@ -91,7 +91,9 @@ public sealed class LogScrubber(PartitionTable partitions, LiveConfig live, Node
         }
     }
 
-    /// <summary>Waits until the bytes since the last pause fit the rate, which may change meanwhile.</summary>
+    /// <summary>
+    /// Waits until the bytes read since the last pause are within the throughput limit, which may change during the wait.
+    /// </summary>
     private async Task PauseAsync()
     {
         var startedAt = runtime.Time.GetTimestamp();

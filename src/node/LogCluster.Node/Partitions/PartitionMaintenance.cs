@@ -6,8 +6,8 @@ using LogCluster.Storage;
 namespace LogCluster.Node.Partitions;
 
 /// <summary>
-/// What the log of one partition needs, and when: flushes by age, retention, deletion of files, removal of idle producers. Belongs to the
-/// maintenance loop.
+/// Schedules and runs the maintenance of one partition's log: time-based flushes, retention, file deletion and producer expiry. Belongs to
+/// the maintenance loop.
 /// </summary>
 internal sealed class PartitionMaintenance(Partition partition, ClusterClock clock, RetentionRounds retentionRounds, long monotonicMs)
 {
@@ -22,7 +22,10 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
 
     private const long ProducersIntervalMs = 600_000;
 
-    /// <summary>No producer could retry while the node was down. So after a start each gets this time, or its expiration if less.</summary>
+    /// <summary>
+    /// How long producer expiry is suspended after startup, because producers could not retry while the node was down. The producer id
+    /// expiration time applies instead if it is shorter.
+    /// </summary>
     private const long ProducersGraceMs = 3_600_000;
 
     private long _retentionFromMs = retentionRounds.AtOrAfter(monotonicMs);
@@ -33,10 +36,10 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
     /// <summary>The partition's key in the loop's queue: the deadline, and a unique number that orders equal deadlines.</summary>
     public (long DueMs, long Order) Place { get; set; } = (MaintenanceDeadlines.Never, -1);
 
-    /// <summary>Lets the next run look for idle producers: a step may have made them expire.</summary>
+    /// <summary>Makes the next run check for idle producers, because a clock step may have expired them.</summary>
     public void OnWallClockStepped() => _producersFromMs = 0;
 
-    /// <summary>Does what is due. Returns true when it deleted segments. Throws IOException.</summary>
+    /// <summary>Runs the maintenance tasks that are due, and returns whether segments were deleted. Throws <c>IOException</c>.</summary>
     /// <param name="dueMs">
     /// The next deadline, on the monotonic clock; <see cref="MaintenanceDeadlines.Never"/> when there is nothing to do.
     /// </param>
@@ -67,7 +70,9 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
         return deleted > 0;
     }
 
-    /// <summary>Work that is due but could not be done waits for its interval, so the loop never spins.</summary>
+    /// <summary>
+    /// Returns the next deadline. Overdue work that could not be done waits for its retry interval, so the loop never spins.
+    /// </summary>
     private long Next(MaintenanceDeadlines next, long monotonicMs, long wallClockMs)
     {
         var retentionMs =

@@ -34,21 +34,21 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// </summary>
     private readonly ConcurrentDictionary<(Uuid TopicId, int Partition), bool> _unavailable = new();
 
-    /// <summary>
-    /// Replicas that do not have what the metadata says yet: their log could not be created, or something unexpected failed.
-    /// </summary>
+    /// <summary>Replicas to which the metadata could not be applied yet, because log creation or something unexpected failed.</summary>
     private readonly SortedSet<(Uuid TopicId, int Partition)> _missing = [];
 
-    /// <summary>Replicas whose log began empty since this node started.</summary>
+    /// <summary>Replicas whose log was created empty since this node started.</summary>
     private readonly HashSet<(Uuid TopicId, int Partition)> _empty = [];
 
-    /// <summary>Replicas that are copied again. Their former log stays aside until they are back in the ISR.</summary>
+    /// <summary>Replicas that are being recopied from the leader. Their old log is retained until they rejoin the ISR.</summary>
     private readonly SortedSet<(Uuid TopicId, int Partition)> _copying = [];
 
-    /// <summary>Where an operator wants replicas that are not here yet (KIP-113).</summary>
+    /// <summary>The preferred log directories of replicas that do not exist on this node yet (KIP-113).</summary>
     private readonly SortedDictionary<TopicPartition, Uuid> _preferredDirectories = [];
 
-    /// <summary>Keeps the order between two changes, since each checkpoint needs it. A change replaces the box.</summary>
+    /// <summary>
+    /// Caches the sorted partition list, which every checkpoint requires. Adding or removing a partition replaces the box.
+    /// </summary>
     private volatile StrongBox<Partition[]?> _sorted = new();
 
     private readonly DurableTopics _durable = new();
@@ -68,7 +68,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     /// <summary>Called under the lock for each partition that this node leads when its ISR changed, with the ISR before.</summary>
     public Action<Partition, ImmutableArray<NodeId>>? IsrChanged { get; set; }
 
-    /// <summary>Called for each change of a partition that fails. The other partitions are changed all the same.</summary>
+    /// <summary>Called when a change to a partition fails. Changes to the other partitions continue.</summary>
     public Action<TopicPartition, Exception>? Failed { get; set; }
 
     /// <summary>Called under the lock when an outdated log of the partition was found here, which is now kept under another name.</summary>
@@ -96,7 +96,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             ApplyAll(image, touched);
     }
 
-    /// <summary>Applies the partitions again that failed. Returns those that fail again.</summary>
+    /// <summary>Retries the partitions to which the metadata could not be applied. Returns those that fail again.</summary>
     public IReadOnlyList<(Uuid TopicId, int Partition, PartitionImage Placed)> RetryMissing()
     {
         lock (_changes)
@@ -113,8 +113,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     }
 
     /// <summary>
-    /// Replaces the log of a follower by an empty one, which the leader then fills. Returns false when that is no longer right. At most one
-    /// former log stays aside: a log that fails before its copy is complete is deleted.
+    /// Replaces a follower's log with an empty log, to be replicated from the leader. Returns false if the replica is now removed, offline,
+    /// the leader or in the ISR. At most one old log is retained: a log that fails before its copy completes is deleted.
     /// </summary>
     public bool TryCopyAgain(Partition partition)
     {
@@ -170,7 +170,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         }
     }
 
-    /// <summary>Has the replica fetch again after its log was repaired, or no more before that.</summary>
+    /// <summary>Re-evaluates a replica's fetcher assignment, to pause fetching before a repair or resume it afterwards.</summary>
     public void RefreshRole(Partition partition)
     {
         lock (_changes)
@@ -404,8 +404,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     }
 
     /// <summary>
-    /// Corrects the metadata when the log is in another directory. A replica that gave up its place stays without one until it is back in
-    /// the ISR: its log may be half a copy.
+    /// Reports a replica's directory to the controller if the metadata names another. A replica that was reported as lost remains so until
+    /// it rejoins the ISR, because its log may be an incomplete copy.
     /// </summary>
     private void ReportDirectory(Partition partition, PartitionImage placed)
     {
@@ -418,7 +418,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
             // knows that. A restart forgets which logs were created empty, so an empty one never claims to be better than the other
             // replicas.
             var mayBeNew = _empty.Contains((partition.TopicId, partition.TopicPartition.Partition)) || partition.Log.LogEndOffset == 0;
-            // The leader now fills it. After a restart only the marker distinguishes half a copy from a log that was moved.
+            // The leader now refills this log. After a restart, only the marker distinguishes an incomplete copy from a moved log.
             if (placed.Leader != NodeId.None && mayBeNew && !directory.IsOffline)
                 directory.MarkReplacement(partition.Log, known);
             if (placed.Leader == NodeId.None && !mayBeNew && !directory.IsReplacement(partition.Log, known))
@@ -447,8 +447,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         placed.Replicas.Length > 1 && !placed.InSyncReplicas.Contains(context.Self) && IsDirectoryAbsent(placed);
 
     /// <summary>
-    /// Stops serving the partitions of a log directory that failed. The controller may know another directory of those that move from or to
-    /// it. From any thread.
+    /// Takes the partitions of a failed log directory offline. It also corrects the controller's directory assignment for replicas that are
+    /// moving from or to it. Thread-safe.
     /// </summary>
     public void TakeOffline(LogDirectory directory)
     {
@@ -529,7 +529,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
         }
     }
 
-    /// <summary>Ends all waits. The logs are closed with their directory.</summary>
+    /// <summary>Closes all partitions, which ends pending waits. Their logs are closed with their directory.</summary>
     public void Close()
     {
         foreach (var partition in All)

@@ -24,7 +24,7 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
         foreach (var removal in partition.Log.Retention.Removals.Take(time.WallClockMs()))
         {
             _removals?.Add(1, _topics.Of(partition.TopicPartition.Topic), new("cause", removal.Cause.ToString().ToLowerInvariant()));
-            // Retention has an event of its own, so that many lines about the routine cannot crowd it out.
+            // Retention has its own event, so that frequent routine removals cannot cause it to be suppressed.
             if (removal.Cause is RemovalCause.Time or RemovalCause.Size)
                 LogRetentionDeleted(partition.TopicPartition, removal.FromOffset, removal.EndOffset - 1, removal.Reason);
             else if (removal.Cause == RemovalCause.Space)

@@ -13,6 +13,7 @@ namespace LogCluster.Node.Partitions;
 /// <summary>Turns the configuration of a topic into the settings of its partitions.</summary>
 public static class TopicSettings
 {
+    /// <summary>Derives the partition settings of a topic from its configuration and the node's defaults.</summary>
     /// <param name="self">This node: a topic may throttle the replicas of single brokers.</param>
     /// <param name="durable">Provides the flush filter. Null if the settings are not for a replica.</param>
     public static PartitionSettings From(
@@ -28,7 +29,7 @@ public static class TopicSettings
         // The leader of an exchange deletes old records itself, and counts delays from the append.
         var exchange = ExchangeSettings.Of(topic);
 
-        // A new default of the brokers may say "compact". That must not cut a topic off from its segments in the bucket.
+        // A new broker default may enable compaction. That must not detach a topic from its remote segments.
         var isTiered = topic.RemoteStorageEnable && exchange is null && BucketSettings.IsServed(node);
         var compacts = exchange is null && !isTiered && topic.HasPolicy("compact");
 
@@ -39,7 +40,7 @@ public static class TopicSettings
         var log = new LogConfig
         {
             SegmentBytes = topic.SegmentBytes,
-            // The active segment is not compacted, so it must end before its records have waited too long.
+            // The active segment is not compacted, so it must roll before max.compaction.lag.ms elapses.
             SegmentMs = compacts ? Math.Min(topic.SegmentMs, topic.MaxCompactionLagMs) : topic.SegmentMs,
             SegmentJitterMs = topic.SegmentJitterMs,
             IndexBytesMax = topic.SegmentIndexBytes,
@@ -101,7 +102,10 @@ public static class TopicSettings
                 string.Join(',', topic.SchemaValidationSubjects)
             );
 
-    /// <summary>A local retention of -2 is that of the whole log, and a lag of -1 is the local retention.</summary>
+    /// <summary>
+    /// Resolves the tiered storage settings. A local retention of -2 means the total retention, and a copy lag of -1 means the local
+    /// retention.
+    /// </summary>
     private static TierConfig TierOf(TopicConfigs topic)
     {
         var localMs = topic.LocalRetentionMs == -2 ? topic.RetentionMs : topic.LocalRetentionMs;
@@ -133,5 +137,5 @@ public static class TopicSettings
         };
 }
 
-/// <summary>Returns the rule that each record of a topic must keep, such as valid headers for an exchange; null if there is none.</summary>
+/// <summary>Returns the validation rule for a topic's records, such as valid headers for an exchange; null if there is none.</summary>
 public delegate IRecordRule? RecordRuleOf(TopicImage topic, TopicConfigs configs, OwnerImage owners);

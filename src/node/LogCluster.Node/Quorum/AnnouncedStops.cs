@@ -3,21 +3,21 @@ using LogCluster.Core;
 namespace LogCluster.Node.Quorum;
 
 /// <summary>
-/// The nodes that have announced their stop to the active controller, in this order. A later one treats the earlier ones as stopped, so two
-/// nodes that ask at the same time do not both hear that they may stop. If all nodes are here, none need wait for another. Thread-safe.
+/// Tracks the nodes that have announced a shutdown to the active controller, in announcement order. A later node treats earlier nodes as
+/// stopped, so concurrent checks cannot each rely on the other node. If all nodes are listed, none has to wait. Thread-safe.
 /// </summary>
 internal sealed class AnnouncedStops(TimeProvider time)
 {
     /// <summary>
-    /// A node that waits repeats its announcement every second. One that stops has told the controller so by then, and one that restarts
-    /// should not count as stopped for much longer.
+    /// How long an announcement is valid. A waiting node renews it every second. A stopping node has notified the controller within this
+    /// time, and a restarting node should not count as stopped for much longer.
     /// </summary>
     private static readonly TimeSpan Validity = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
     private readonly List<(NodeId Node, long AnnouncedAt)> _stops = [];
 
-    /// <summary>Adds a node, or keeps the place that it has. Returns all that are there.</summary>
+    /// <summary>Adds or renews a node's announcement, preserving its position. Returns all announced node ids in order.</summary>
     /// <param name="node">May be <see cref="NodeId.None"/>.</param>
     public List<int> Add(NodeId node)
     {

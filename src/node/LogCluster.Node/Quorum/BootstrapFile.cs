@@ -9,15 +9,16 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Node.Quorum;
 
 /// <summary>
-/// <c>bootstrap.checkpoint</c> beside meta.properties: the first records of a new cluster, in the format of a snapshot (KIP-778). The first
-/// active controller writes those of its own directory to the log. After that the file is not used. Kafka 4.4 puts these records into the
-/// first snapshot of the metadata log instead (KIP-1170).
+/// Reads and writes <c>bootstrap.checkpoint</c>, next to meta.properties. It contains a new cluster's initial records in snapshot format
+/// (KIP-778). The first active controller appends its own copy to the log; afterwards the file is unused. Kafka 4.4 stores these records in
+/// the first metadata snapshot instead (KIP-1170).
 /// </summary>
 public static class BootstrapFile
 {
     private const string Name = "bootstrap.checkpoint";
     private const string FirstSnapshot = $"{LogDirectory.MetadataTopic}-0/00000000000000000000-0000000000.checkpoint";
 
+    /// <summary>Writes the bootstrap file with the initial feature levels and users.</summary>
     /// <param name="levels">Null for the defaults.</param>
     public static void Write(
         IDisk disk,
@@ -36,11 +37,11 @@ public static class BootstrapFile
         HideFromOthers(disk, directory);
     }
 
-    /// <summary>The file may have the credentials of the first users.</summary>
+    /// <summary>Restricts the file's permissions, because it may contain the initial users' credentials.</summary>
     public static void HideFromOthers(IDisk disk, string directory) => disk.HideFromOthers(Path.Combine(directory, Name));
 
     /// <summary>
-    /// Reads the records for a cluster that has begun, and so hardly needs them any more. Null if the file is missing or damaged.
+    /// Reads the bootstrap records; null if the file is missing or corrupt. Used in an initialized cluster, which rarely needs them.
     /// </summary>
     public static IReadOnlyList<IMetadataRecord>? TryRead(IDisk disk, string directory, QuorumRecords format)
     {

@@ -6,8 +6,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Node.Quorum;
 
 /// <summary>
-/// Where a node is reached and where it looks for its controllers, as <c>host:port</c>. The file <c>addresses</c> of the data directory has
-/// those of the last start. Kafka ignores it.
+/// A node's own addresses and those of its controllers, as <c>host:port</c>. The <c>addresses</c> file in the data directory stores the
+/// values from the last start. Kafka ignores this file.
 /// </summary>
 public sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<string> Controllers)
 {
@@ -25,7 +25,10 @@ public sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<str
             ]
         );
 
-    /// <summary>All ports there count, so that a broker may change its inter-broker listener, as it does on the way to TLS.</summary>
+    /// <summary>
+    /// Returns whether a host is that of the inter-broker listener. Any port counts, so that a broker can switch its inter-broker listener,
+    /// for example during a migration to TLS.
+    /// </summary>
     private static bool IsOnInterBrokerHost(NodeSettings settings, string host) =>
         settings.BrokerEndpoints.Any(own => own.Listener == settings.InterBrokerListener && own.Host == host);
 
@@ -38,7 +41,8 @@ public sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<str
             : null;
 
     /// <summary>
-    /// True when no address of either kind is the same. A node that only moves keeps its controllers, and the other way round.
+    /// Returns whether all of the node's own addresses and all controller addresses differ. Moving only the node or only the controllers
+    /// leaves the other list unchanged.
     /// </summary>
     public bool HasNothingInCommonWith(KnownAddresses other) =>
         !HasOwnAddressOf(other) && !Controllers.Intersect(other.Controllers, StringComparer.OrdinalIgnoreCase).Any();

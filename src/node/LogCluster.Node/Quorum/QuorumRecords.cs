@@ -11,7 +11,7 @@ namespace LogCluster.Node.Quorum;
 /// <summary>Reads and writes the control records of the metadata log, in the versions that Kafka 4.3 writes.</summary>
 public sealed class QuorumRecords : IQuorumRecordFormat
 {
-    /// <summary>The level at which the log names the voters, so they can change (KIP-853).</summary>
+    /// <summary>The kraft.version at which the log stores the voter set, so that voters can change (KIP-853).</summary>
     private const short KRaftVersion = 1;
 
     public void AppendLeaderChange(

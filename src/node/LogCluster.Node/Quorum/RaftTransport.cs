@@ -16,7 +16,7 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     : IRaftTransport,
         IDisposable
 {
-    /// <summary>Enough for an election with a split vote, and for a probe after it.</summary>
+    /// <summary>How long a closed connection counts as recent: enough for an election with a split vote, followed by a probe.</summary>
     private static readonly TimeSpan RecentTime = TimeSpan.FromSeconds(5);
 
     private readonly PeerClients<(NodeId Node, bool IsFetch)> _clients = new(dialer, "raft-client-" + wire.Self.Id, time);
@@ -29,7 +29,7 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     /// <summary>True if the last request to this node got no response.</summary>
     public bool IsSilent(NodeId node) => _silent.ContainsKey(node);
 
-    /// <summary>True if this node's fetches went to that one, until it closed the connection a moment ago.</summary>
+    /// <summary>Returns whether the given node recently closed this replica's fetch connection.</summary>
     public bool HasJustClosed(NodeId node) => _clients.For((node, IsFetch: true)).HasPeerClosedWithin(RecentTime);
 
     public async Task<RaftResponse> SendAsync(RaftRequest request)
@@ -75,7 +75,10 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
         }
     }
 
-    /// <summary>The name of a controller has led to another one, as when pods swap addresses. A new connection looks it up again.</summary>
+    /// <summary>
+    /// Disconnects after a controller's host name resolved to another controller, as when pods swap addresses. The next connection resolves
+    /// the name again.
+    /// </summary>
     private void OnWrongPeer(RaftRequest request) => _clients.For((request.To.Id, request is RaftFetchRequest)).Disconnect();
 
     public async Task<SnapshotChunk> FetchSnapshotAsync(
@@ -124,7 +127,7 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
         }
     }
 
-    /// <summary>Keeps an address that a message contained.</summary>
+    /// <summary>Stores the controller addresses that a response contained.</summary>
     private void Learn(IEnumerable<(int Node, string Host, int Port)> endpoints)
     {
         foreach (var (node, host, port) in endpoints)
@@ -135,15 +138,15 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
 }
 
 /// <summary>
-/// The addresses of the other controllers. They come from the voters in force, or from messages, for a leader whose voters are not known
-/// here yet. Thread-safe.
+/// Resolves the addresses of the other controllers from the current voter set. If this node does not know a leader as a voter yet, it uses
+/// the address from a message. Thread-safe.
 /// </summary>
 public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random random)
 {
     private readonly ConcurrentDictionary<NodeId, PeerAddress> _learned = new();
     private readonly Lock _lock = new();
 
-    /// <summary>The voters in force. Set after the log is open.</summary>
+    /// <summary>Returns the current voter set. Set after the log is opened.</summary>
     public Func<VoterSet> Voters { get; set; } = settings.StaticVoterSet;
 
     /// <summary>The listener that this node dials. The others may have another security protocol.</summary>
@@ -169,7 +172,7 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
             .Select(endpoint => (PeerAddress?)new PeerAddress(endpoint.Host, endpoint.Port))
             .FirstOrDefault();
 
-    /// <summary>Keeps an address that a message contained.</summary>
+    /// <summary>Stores a controller address that a message contained.</summary>
     public void Learn(NodeId node, string host, int port)
     {
         if (node != NodeId.None && host.Length > 0 && port > 0)
@@ -193,8 +196,8 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
 }
 
 /// <summary>
-/// Notices that this node belongs to another cluster than its controllers: most of them reject its cluster id, and none ever accepted it. A
-/// single controller of a wrong cluster has no effect. Thread-safe.
+/// Detects that this node and its controllers belong to different clusters: a majority rejects its cluster id, and none has ever accepted
+/// it. A minority from the wrong cluster has no effect. Thread-safe.
 /// </summary>
 /// <param name="controllerCount">The number of other controllers in the configuration.</param>
 /// <param name="fail">Called at most once, with one plain sentence.</param>

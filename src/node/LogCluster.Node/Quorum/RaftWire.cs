@@ -25,7 +25,9 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
 
     public ReplicaKey Self => self;
 
-    /// <summary>A client that does not know the cluster id sends none.</summary>
+    /// <summary>
+    /// Returns whether a request's cluster id matches. Null matches, because a client that does not know the id omits it.
+    /// </summary>
     public bool IsOurs(string? cluster) => cluster is null || cluster == clusterId;
 
     public static Shared.VoterListener ToWire(VoterEndpoint endpoint) =>
@@ -310,7 +312,10 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
         return data;
     }
 
-    /// <summary>Copies the batches, because their frame is released. Throws <see cref="InvalidDataException"/> if one is damaged.</summary>
+    /// <summary>
+    /// Converts a Fetch response. Copies the batches, because their frame is released. Throws <see cref="InvalidDataException"/> if a batch
+    /// is corrupt.
+    /// </summary>
     public RaftFetchResponse FromWire(FetchResponse response, RaftFetchRequest request)
     {
         var answer = Only(response.ErrorCode, response.Responses.SelectMany(topic => topic.Partitions));
@@ -357,7 +362,7 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
             ],
         };
 
-    /// <summary>Copies the bytes, because their frame is released.</summary>
+    /// <summary>Converts a FetchSnapshot response. Copies the bytes, because their frame is released.</summary>
     public static SnapshotChunk FromWire(FetchSnapshotResponse response)
     {
         var answer = Only(response.ErrorCode, response.Topics.SelectMany(topic => topic.Partitions));
@@ -380,22 +385,22 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
             ? only
             : throw new InvalidDataException($"The response has no part for the metadata log: {error}.");
 
-    /// <summary>Old versions do not name the replica that a request is for.</summary>
+    /// <summary>Returns the replica that a request addresses. Old request versions omit it, which means this replica.</summary>
     private ReplicaKey Addressee(int voterId, Uuid directoryId) => voterId < 0 ? self : new ReplicaKey(new NodeId(voterId), directoryId);
 
-    /// <summary>
-    /// Returns the epoch of a log's end as a request has it. For a log without records Kafka sends epoch 0, where this code has none.
-    /// </summary>
+    /// <summary>Converts the last epoch of a log to its wire value. For an empty log, which has no epoch here, Kafka sends 0.</summary>
     private static int EpochToWire(OffsetAndEpoch end) => Math.Max(0, end.Epoch.Value);
 
     private static OffsetAndEpoch EndFromWire(long offset, int epoch) =>
         new(offset, offset == 0 ? LeaderEpoch.None : new LeaderEpoch(epoch));
 }
 
-/// <summary>What the handlers of the quorum's APIs share: this node's replica, its wire format, and the addresses of the others.</summary>
+/// <summary>The shared dependencies of the quorum API handlers: the local Raft replica, its wire format and the peer addresses.</summary>
 public sealed record RaftEndpoint(RaftDriver Raft, RaftWire Wire, QuorumPeers Peers)
 {
-    /// <summary>Lets this replica answer at once. Null after it has stopped.</summary>
+    /// <summary>
+    /// Passes a request to the local replica and returns its response without long polling; null if the replica has stopped.
+    /// </summary>
     public async ValueTask<TResponse?> AnswerAsync<TResponse>(RaftRequest request)
         where TResponse : RaftResponse => (TResponse?)(await Raft.HandleAsync(request, TimeSpan.Zero, 0))?.Response;
 

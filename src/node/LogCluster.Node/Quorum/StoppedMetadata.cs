@@ -22,7 +22,10 @@ public static class StoppedMetadata
         return builder.Build(log.LogEndOffset);
     }
 
-    /// <summary>The last level of each feature. It decodes no other record, and leaves damage to the node's regular readers.</summary>
+    /// <summary>
+    /// Reads the latest level of each feature, without decoding other records. A corrupt log gives an empty result, and is left to the
+    /// node's regular readers.
+    /// </summary>
     public static SortedDictionary<string, short> ReadLevels(PartitionLog log, SnapshotStore snapshots)
     {
         var levels = new SortedDictionary<string, short>(StringComparer.Ordinal);
@@ -44,6 +47,7 @@ public static class StoppedMetadata
         return levels;
     }
 
+    /// <summary>Visits the records of the newest snapshot, then the log records after it.</summary>
     /// <param name="only">Null for records of all types.</param>
     private static void ForEach(PartitionLog log, SnapshotStore snapshots, MetadataRecordType? only, Action<IMetadataRecord> apply)
     {

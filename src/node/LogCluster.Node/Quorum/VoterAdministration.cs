@@ -21,7 +21,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
 
     private volatile bool _isAborted;
 
-    /// <summary>Pending changes fail with REQUEST_TIMED_OUT. Those that are already in the log may still be committed.</summary>
+    /// <summary>Fails pending voter changes with REQUEST_TIMED_OUT. Changes that are already in the log may still be committed.</summary>
     public void Abort() => _isAborted = true;
 
     public async Task<AddRaftVoterResponse> AddAsync(AddRaftVoterRequest request)
@@ -95,7 +95,7 @@ public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter se
         return voter < 0 ? new Fault(ErrorCode.InvalidRequest, $"{voter} is not a valid voter id.") : null;
     }
 
-    /// <summary>Under kraft.version 0 the configuration of each node names the voters.</summary>
+    /// <summary>Rejects voter changes under kraft.version 0, where each node's configuration defines the voters.</summary>
     private Fault? CheckVersion() =>
         raft.Voters.KRaftVersion == 0
             ? new Fault(

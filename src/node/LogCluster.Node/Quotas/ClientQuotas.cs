@@ -11,8 +11,7 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Node.Quotas;
 
 /// <summary>
-/// Measures what the clients of this broker use of their quotas (KIP-13, KIP-124, KIP-612). A request locks only its own account.
-/// Thread-safe.
+/// Measures and enforces client quotas on this broker (KIP-13, KIP-124, KIP-612). A request locks only its own account. Thread-safe.
 /// </summary>
 public sealed class ClientQuotas : IConnectionRates
 {
@@ -24,7 +23,9 @@ public sealed class ClientQuotas : IConnectionRates
     private readonly QuotaAccounts<SampledRate> _accounts;
     private readonly SampledRate _connections;
 
-    /// <summary>Until which time, in ms, the bytes that wait in <see cref="PayAsync"/> use up a quota.</summary>
+    /// <summary>
+    /// For each account, the monotonic time in milliseconds until which the bytes waiting in <see cref="PayAsync"/> reserve the quota.
+    /// </summary>
     private readonly QuotaAccounts<StrongBox<(Quota Quota, double UntilMs)>> _reserved = new(
         () => new(),
         (reserved, monotonicMs) => reserved.Value.UntilMs < monotonicMs
@@ -61,12 +62,16 @@ public sealed class ClientQuotas : IConnectionRates
 
     private long MonotonicMs => Time.MonotonicMs();
 
-    /// <summary>Begins to measure the time of a request. Null while the cluster has no quota, and for the request of a node.</summary>
-    /// <param name="isProduce">Nodes produce only what clients have sent, so a node's client id excuses no such request.</param>
+    /// <summary>
+    /// Starts measuring a request's processing time. Returns null if the cluster has no quotas or a node sent the request.
+    /// </summary>
+    /// <param name="isProduce">Produce requests are measured even with a node's client id, because nodes produce only client data.</param>
     internal RequestUsage? BeginRequest(in Client client, bool isProduce) =>
         Image.IsEmpty || (!isProduce && IsNode(client)) ? null : new(this, client, Image.For(client.Entity, QuotaKeys.RequestTime));
 
-    /// <summary>The same for work of a session, which has no requests. Null unless the client has a quota of request time.</summary>
+    /// <summary>
+    /// Starts measuring the work of a session protocol, which has no requests. Returns null if the client has no request time quota.
+    /// </summary>
     public RequestUsage? BeginWork(in Client client) =>
         QuotaOf(client.Sender, QuotaKeys.RequestTime) is { } quota ? new(this, client, quota) : null;
 
@@ -82,7 +87,7 @@ public sealed class ClientQuotas : IConnectionRates
         return int.CreateSaturating(pauseMs);
     }
 
-    /// <summary>Charges bytes that the node pushes to a client, and returns for how many ms it must push no more.</summary>
+    /// <summary>Charges bytes pushed to a client to its fetch quota. Returns how many milliseconds deliveries must pause.</summary>
     public long ChargePushed(in Client client, long bytes)
     {
         var pauseMs = FetchQuotaOf(client) is { } quota ? Charge(quota, client.Entity, bytes) : 0;
@@ -95,12 +100,12 @@ public sealed class ClientQuotas : IConnectionRates
     public void ChargeProduced(in Client client, long bytes) =>
         ChargeAndPause(client, client.IsPaid ? null : QuotaOf(client.Sender, QuotaKeys.Produce), bytes);
 
-    /// <summary>The same for bytes that it has read.</summary>
+    /// <summary>Charges bytes that a client has fetched, and mutes its connection while it exceeds its quota.</summary>
     public void ChargeFetched(in Client client, long bytes) => ChargeAndPause(client, FetchQuotaOf(client), bytes);
 
     /// <summary>
-    /// The most bytes for one response: a sample's worth, so that a consumer gets an even flow instead of a large response and a long
-    /// pause.
+    /// Returns the size limit for a fetch response: the quota of one sample window. A throttled consumer then receives a steady flow
+    /// instead of a large response and a long pause.
     /// </summary>
     public int FetchBytesMax(in Client client) => BytesPerSample(FetchQuotaOf(client));
 
@@ -110,10 +115,11 @@ public sealed class ClientQuotas : IConnectionRates
     internal Quota? QuotaOf(in Sender sender, string key) => Image.IsEmpty ? null : Image.For(sender.Entity, key);
 
     /// <summary>
-    /// Charges bytes that have no connection to mute, and waits until the quota covers them. A rate forgets a debt after a few samples, so
-    /// each call also waits behind the earlier ones: a thousand outboxes get no more than one. A changed quota counts at once.
+    /// Charges bytes that have no connection to mute, and waits until the quota allows them. A sampled rate forgets excess usage after a
+    /// few windows, so each call also queues behind earlier calls. Many outboxes thus get no more throughput than one. Quota changes also
+    /// apply to waiting calls.
     /// </summary>
-    /// <param name="isAbandoned">Ends the wait. It is asked once in each sample.</param>
+    /// <param name="isAbandoned">Ends the wait when it returns true. It is polled once per sample window.</param>
     public async ValueTask PayAsync(Sender sender, string key, long bytes, Func<bool> isAbandoned)
     {
         while (QuotaOf(sender, key) is { } quota)
@@ -130,7 +136,10 @@ public sealed class ClientQuotas : IConnectionRates
         }
     }
 
-    /// <summary>Returns the ms until all bytes so far have had their time. One sample's worth may pass at once.</summary>
+    /// <summary>
+    /// Reserves quota for the bytes after all earlier reservations, and returns the milliseconds to wait. A burst of one sample window
+    /// passes immediately.
+    /// </summary>
     private double Reserve(Quota quota, QuotaEntity client, long bytes)
     {
         lock (_lock)
@@ -143,13 +152,15 @@ public sealed class ClientQuotas : IConnectionRates
         }
     }
 
-    /// <summary>True while the client is above its quota for reading, through whichever connection.</summary>
+    /// <summary>Returns whether the client exceeds its fetch quota, across all its connections.</summary>
     public bool IsOverFetchQuota(in Client client) => FetchQuotaOf(client) is { } quota && Charge(quota, client.Entity, amount: 0) >= 1;
 
     private Quota? FetchQuotaOf(in Client client) =>
         Image.IsEmpty || client.IsPaid || IsNode(client) ? null : Image.For(client.Entity, QuotaKeys.Consume);
 
-    /// <summary>Nodes send a bare number as their client id only to controllers, so here it is the id of a client.</summary>
+    /// <summary>
+    /// Returns whether the sender is a cluster node. A numeric client id does not count, because nodes send such ids only to controllers.
+    /// </summary>
     internal bool IsNode(in Client client) =>
         client.ClientId is [< '0' or > '9', ..] && NodeClientIds.Contains(client.ClientId) && _authorizer.AccessOf(client).IsNode;
 
@@ -169,7 +180,7 @@ public sealed class ClientQuotas : IConnectionRates
         _metrics?.Throttled(key, pauseMs);
     }
 
-    /// <summary>Adds to a client's use, and returns how many ms it must pause.</summary>
+    /// <summary>Records a client's quota usage, and returns its throttle time in milliseconds.</summary>
     internal double Charge(Quota quota, QuotaEntity client, long amount)
     {
         var monotonicMs = MonotonicMs;
@@ -193,7 +204,7 @@ public sealed class ClientQuotas : IConnectionRates
             var monotonicMs = MonotonicMs;
             if (ofAddress is { } quota)
             {
-                // A refused connection does not count, or a client that retries would never get in, and would hold up all others.
+                // A rejected connection does not count. Otherwise a retrying client would never be admitted, and would block all others.
                 var rate = _accounts.Open(quota, client, monotonicMs);
                 lock (rate)
                 {

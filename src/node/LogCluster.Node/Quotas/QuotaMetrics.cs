@@ -22,7 +22,7 @@ public sealed class QuotaMetrics
             Refusals.Add(0, new KeyValuePair<string, object?>("quota", key));
     }
 
-    /// <summary>Its label is the key of the limit.</summary>
+    /// <summary>Counts the creations that tenant limits rejected, labeled with the limit's key.</summary>
     public Counter<long> Refusals { get; }
 
     public void Throttled(string key, double pauseMs, int count = 1)

@@ -4,8 +4,8 @@ using LogCluster.Node.Authorization;
 namespace LogCluster.Node.Quotas;
 
 /// <summary>
-/// Charges the time of one request to the quota of its client (KIP-124). A client above a quota gets its response at once, with the time to
-/// pause (KIP-219). <see cref="ChargeTime"/> may run beside <see cref="Complete"/>.
+/// Charges one request's processing time to its client's quota (KIP-124). A throttled client receives its response immediately, with the
+/// throttle time (KIP-219). <see cref="ChargeTime"/> may run concurrently with <see cref="Complete"/>.
 /// </summary>
 public sealed class RequestUsage
 {
@@ -30,7 +30,8 @@ public sealed class RequestUsage
     }
 
     /// <summary>
-    /// The request has ended, or waits for the first time. The next request pays for it, as the response may be written already.
+    /// Charges the time until the request completed or first waited. The throttle applies to the next request, because this response may
+    /// already be written.
     /// </summary>
     public void ChargeTime() => Charge(_quotas.Time.GetElapsedTime(_startedAt));
 

@@ -6,8 +6,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The only way by which a client deletes records (KIP-107). It needs DELETE on the topic, and system topics keep their records.
-/// So does the topic of an AMQP queue, which alone knows the messages that are done, unless tiered storage has lost them.
+/// Deletes records on behalf of clients of any protocol (KIP-107), which requires DELETE on the topic. It rejects system topics. It also
+/// rejects AMQP queue topics, because only the queue knows which messages are acknowledged, unless tiered storage has lost the records.
 /// Thread-safe.
 /// </summary>
 public sealed class DeletionService(RecordContext node)

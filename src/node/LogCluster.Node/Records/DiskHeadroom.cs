@@ -6,17 +6,19 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// Stops the publishers of messages that will be forwarded, before the disk is full. Such a message leaves only after it has been written
-/// again, so a backlog that took the last byte would never drain. Large messages of AMQP stop there too, so that small ones continue.
-/// Thread-safe.
+/// Blocks publishers before the disk is full if their messages must be forwarded. Forwarding writes a message again, so a backlog that
+/// filled the disk could never drain. Large AMQP messages are blocked too, so that small messages continue. Thread-safe.
 /// </summary>
-/// <param name="pendingBytesOf">The messages that wait in a partition of an exchange; 0 for any other.</param>
+/// <param name="pendingBytesOf">Returns the bytes waiting in an exchange partition; 0 for any other partition.</param>
 public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partition, long> pendingBytesOf, ILogger logger)
 {
-    /// <summary>A due message is written twice to the store of its exchange, then to the delay queue, and then to its own.</summary>
+    /// <summary>
+    /// The number of copies to reserve space for. A due message is written twice to its exchange's store, then to the delay queue, and then
+    /// to its target queue.
+    /// </summary>
     private const int CopiesOfPending = 4;
 
-    /// <summary>A refusal is logged.</summary>
+    /// <summary>Returns whether the partition's disk has enough headroom for a write. Logs a rejection.</summary>
     internal bool Admits(Partition partition)
     {
         if (!partition.IsLeader)

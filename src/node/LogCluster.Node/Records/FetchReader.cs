@@ -12,20 +12,26 @@ namespace LogCluster.Node.Records;
 /// </summary>
 internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Client client, FetchOptions options)
 {
-    /// <summary>Records from the bucket are copied into the response, so a fetch gets only so many.</summary>
+    /// <summary>The maximum bytes that one fetch reads from tiered storage, because remote records are copied into the response.</summary>
     private const int RemoteBytesMax = 8 << 20;
 
-    /// <summary>It also gets only this part of its user's free memory, because a response counts there only when it is built.</summary>
+    /// <summary>
+    /// Limits remote reads to 1/N of the user's free response memory, because a response is charged only after it is built.
+    /// </summary>
     private const int RemoteRoomParts = 4;
 
-    /// <summary>A download counts as so many bytes, so that a fetch of many partitions starts only those that it can take.</summary>
+    /// <summary>
+    /// The size charged for a pending download, so that a fetch of many partitions starts only the downloads that it can return.
+    /// </summary>
     private const int DownloadBytes = 1 << 20;
 
     public bool IsReplica => options.Replica != NodeId.None;
 
     private bool AlsoFromFollower => options.MayReadFromFollower && !IsReplica;
 
-    /// <summary>Where consumers read from followers, those learn a new high watermark at once.</summary>
+    /// <summary>
+    /// Whether a new high watermark completes this follower's fetch immediately. This applies when consumers may read from followers.
+    /// </summary>
     private bool SendsHighWatermark => IsReplica && replicas.Nearby is not null;
 
     /// <summary>Reads all targets once. The first pass of a replica's fetch reports its progress to the leader.</summary>
@@ -87,7 +93,10 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         return round;
     }
 
-    /// <summary>A caller that only claims to be a replica gets the error of a topic, as in Kafka.</summary>
+    /// <summary>
+    /// Authorizes a read; returns null if it is allowed. A replica fetch without CLUSTER_ACTION gets a topic authorization error, as in
+    /// Kafka.
+    /// </summary>
     private Fault? Check(Access access, TopicKey topic)
     {
         if (!IsReplica)
@@ -119,8 +128,9 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
     }
 
     /// <summary>
-    /// OFFSET_OUT_OF_RANGE makes a consumer skip records or start again. So only a leader that is sure of its role says that an offset lies
-    /// beyond the log, or diverges from it. Any other replica may just lack the records of a new leader, and redirects the consumer.
+    /// Reads one partition for a consumer. OFFSET_OUT_OF_RANGE makes a consumer reset its position, so only a leader that is sure of its
+    /// role reports an offset beyond the log or a divergence. Any other replica may merely lack a new leader's records, and returns
+    /// NOT_LEADER_OR_FOLLOWER.
     /// </summary>
     private PartitionRead ReadAsConsumer(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch)
     {
@@ -139,7 +149,7 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
                 client.Caller.Principal
             );
 
-        // The consumer gets no records yet, and no error: it asks for the same offset again. That also holds while the bucket fails,
+        // Return no records and no error, so that the consumer retries the same offset. This also applies while the object store fails,
         // because one error makes kafkajs drop the records of all other partitions.
         if (read.IsPending || (read is { IsRemote: true, Error: ErrorCode.KafkaStorageError } && !options.WantsBucketErrors))
             return read with { Error = ErrorCode.None };
@@ -154,10 +164,10 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
             ? replicas.Nearby?.Choose(options.Rack, partition.Reading.ReplicasWith(target.FetchOffset))
             : null;
 
-    /// <summary>Wakes the target when the partition has more than was read, or another leader.</summary>
+    /// <summary>Registers watches that wake the target when the partition has new records or a new leader.</summary>
     public void WakeOnNews(FetchTarget target, Partition partition, in PartitionRead read)
     {
-        // New records mean nothing to a reader in the bucket.
+        // New records are irrelevant to a reader of tiered storage.
         if (read.IsRemote)
         {
             if (read.Loading is { } loading)
@@ -173,12 +183,12 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
                 target.WatchHighWatermark(partition.HighWatermark, read.HighWatermark + 1);
         }
 
-        // A change of the leader between the read and the watch has woken nobody.
+        // A leader change between the read and the watch has not triggered the watch.
         if (monitor is null || partition.Reading.Check(target.CurrentEpoch, AlsoFromFollower) != ErrorCode.None)
             target.Signal(WaitOutcome.Interrupted);
     }
 
-    /// <summary>Lets the partitions of a session rest whose next read would tell neither side anything new.</summary>
+    /// <summary>Marks the caught-up partitions of a session as resting, so that later fetches skip them until they change.</summary>
     public void RestCaughtUpTargets(FetchRound round)
     {
         foreach (var (target, partition, read) in round.Reads)
@@ -213,20 +223,22 @@ public sealed class FetchRound(int targets) : IDisposable
 
     public long TotalBytes { get; private set; }
 
-    /// <summary>A partition waits for a download.</summary>
+    /// <summary>Whether any partition is waiting for a download from tiered storage.</summary>
     public bool IsLoading { get; private set; }
 
     /// <summary>
-    /// What counts for fetch.min.bytes. A partition with more than was read counts with its whole limit, which whole batches rarely fill.
+    /// The bytes that count toward <c>fetch.min.bytes</c>. A partition with more records counts as its full byte limit, because whole
+    /// batches rarely fill that limit exactly.
     /// </summary>
     public long AvailableBytes { get; private set; }
 
     /// <summary>
-    /// The response must not wait: it has an error, a divergence, a preferred replica, a new high watermark, or a backlog in a sealed
+    /// Whether to respond immediately: after an error, a divergence, a preferred replica, a new high watermark, or a backlog in a sealed
     /// segment.
     /// </summary>
     public bool IsUrgent { get; private set; }
 
+    /// <summary>Adds the result for one partition, and updates the totals that decide whether the fetch waits.</summary>
     /// <param name="isUrgent">The response must not wait, for a reason that is not in <paramref name="read"/>.</param>
     internal void Add(FetchTarget target, Partition? partition, PartitionRead read, bool isUrgent)
     {
@@ -238,12 +250,12 @@ public sealed class FetchRound(int targets) : IDisposable
         IsUrgent |= hasBacklog && target.FetchOffset < partition!.Log.View.ActiveBaseOffset;
         IsLoading |= read.Loading is not null;
 
-        // Nor must a consumer spin while the bucket is away.
+        // A consumer must not spin while the object store is unavailable either.
         var hasFailed = read.Error != ErrorCode.None && read is not { IsRemote: true, Error: ErrorCode.KafkaStorageError };
         IsUrgent |= isUrgent || hasFailed || read.Diverging is not null || read.PreferredReplica is not null;
     }
 
-    /// <summary>The slices now belong to the response.</summary>
+    /// <summary>Transfers ownership of the log slices to the response, so that disposing this round does not release them.</summary>
     public void TakeSlices() => _taken = true;
 
     public void Dispose()

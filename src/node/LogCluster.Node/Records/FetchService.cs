@@ -10,21 +10,22 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The only way by which consumers and followers read a log by its offsets, whatever their protocol. A fetch reads all its partitions,
-/// waits for news while that is too little, and reads again. Each read checks the client's permissions and its quota, because a long poll
-/// outlasts changes of both. Thread-safe.
+/// Serves all offset-based reads by consumers and followers, in any protocol. A fetch reads its partitions, waits if there is too little
+/// data, and reads again. Each read checks permissions and quotas, because both can change during a long poll. Thread-safe.
 /// </summary>
 /// <param name="bytesMax"><c>fetch.max.bytes</c></param>
 public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int bytesMax, LiveConfig config)
 {
-    /// <summary>About a thousand partitions. A larger request needs memory from the budget even for a short wait.</summary>
+    /// <summary>The largest request, about a thousand partitions, that may wait briefly without reserving memory from the budget.</summary>
     private const int SmallRequestBytesMax = 32 << 10;
 
-    /// <summary>A client whose fetch could not wait would repeat it at once. So its connection pauses instead.</summary>
+    /// <summary>
+    /// The maximum time to mute a connection whose fetch could not wait. Otherwise the client would repeat the fetch immediately.
+    /// </summary>
     private const int PauseMsMax = 100;
 
     /// <summary>
-    /// A longer wait needs memory from the budget. It also wakes at this interval, to see whether its client is still there.
+    /// The longest wait that reserves no memory from the budget. Longer waits wake at this interval to check for a disconnected client.
     /// </summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
@@ -76,7 +77,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
                 await WaitAsync(reader, round, targets, left < ShortWaitMax ? left : ShortWaitMax);
                 if (wait.Time > ShortWaitMax && client.Connection.IsAbandoned)
                     return Complete(round, reader, client, options);
-                // A replica that is caught up fetches without end. Do not read again only to find nothing.
+                // A caught-up replica polls continuously. Skip the final read if it would find nothing.
                 var isOver = targets.IsInterrupted || node.Time.GetElapsedTime(started) >= waitTime;
                 if (isOver && round.Count == targets.Count && reader.IsUnchangedSince(round))
                     return Complete(round, reader, client, options);
@@ -93,7 +94,9 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
         }
     }
 
-    /// <summary>A client that asks for a short wait means new records. It would spin while old ones are downloaded.</summary>
+    /// <summary>
+    /// Extends a short wait while remote records are being downloaded. The client chose its wait for new records, and would otherwise spin.
+    /// </summary>
     private TimeSpan RemoteWait(TimeSpan wanted, TimeSpan freeWait) =>
         TimeSpan.FromTicks(Math.Clamp(config.Current.RemoteFetchMaxWait.Ticks, wanted.Ticks, freeWait.Ticks));
 
@@ -120,7 +123,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
                 metrics.Fetched(partition?.TopicPartition.Topic ?? target.Key.TopicName, read.LengthBytes, read.Error);
         }
 
-        // Replication is no traffic of clients, but a client that claims to be a replica pays all the same.
+        // Replication is not counted as client traffic, but a client that claims to be a replica is still charged.
         if (reader.IsReplica)
             node.Quotas.ChargeFetched(client, round.TotalBytes);
         else
@@ -131,7 +134,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
     }
 }
 
-/// <summary>How a client wants to read all partitions of one fetch.</summary>
+/// <summary>The options that apply to all partitions of one fetch.</summary>
 /// <param name="BytesMin">The fetch waits for so many bytes, but at most for <paramref name="WaitMsMax"/>.</param>
 /// <param name="BytesMax">The limit for all partitions together. The first batch may exceed it.</param>
 /// <param name="RequestBytes">The size of the request, which a long wait holds in memory.</param>
@@ -148,24 +151,28 @@ public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitM
 
     public bool IsReadCommitted { get; init; }
 
-    /// <summary>The decoded request has found no room in the budget for waiting requests, so the fetch must not wait for long.</summary>
+    /// <summary>
+    /// Whether the decoded request did not fit the memory budget for waiting requests. If so, the fetch may wait only briefly.
+    /// </summary>
     public bool LacksBudget { get; init; }
 
-    /// <summary>The consumer can read from a follower, and follows a hint to one in its <see cref="Rack"/> (KIP-392).</summary>
+    /// <summary>Whether the consumer supports fetching from a preferred follower in its <see cref="Rack"/> (KIP-392).</summary>
     public bool MayReadFromFollower { get; init; }
 
     public string Rack { get; init; } = "";
 
-    /// <summary>The consumer is a tool, which must not wait without end for a bucket that fails.</summary>
+    /// <summary>
+    /// Whether to return object store errors. Tools set this, because they must not wait indefinitely for a failing store.
+    /// </summary>
     public bool WantsBucketErrors { get; init; }
 
     public bool UsesTopicIds { get; init; }
 
-    /// <summary>The next fetch has the same targets, so those that were read to their end can rest (KIP-227).</summary>
+    /// <summary>Whether the fetch belongs to a session, whose later fetches can skip fully read partitions (KIP-227).</summary>
     public bool HasSession { get; init; }
 }
 
-/// <summary>How a fetch treats the other replicas of a partition.</summary>
+/// <summary>The replication-related dependencies of a fetch: throttles, memory, replica selection and fencing.</summary>
 /// <param name="Throttles">The limits for replicas outside the ISR (KIP-73).</param>
 /// <param name="Budget">The memory of the connections on which followers fetch, so that they do not wait for clients.</param>
 /// <param name="Nearby">Null unless consumers are sent to a replica in their rack.</param>

@@ -5,19 +5,21 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The partitions of a fetch, or of all fetches of a session. A partition that the client has read to its end rests until it has more, so a
-/// fetch costs little for idle partitions. Belongs to one fetch at a time, but any thread may call <see cref="Wake"/>. Disposing ends the
-/// watches of all targets.
+/// The partitions of a fetch or a fetch session. A target is either <em>due</em>, and read in the next pass, or <em>resting</em>: fully
+/// read, and skipped until it has new records. Idle partitions therefore cost little. One fetch uses the set at a time, but any thread may
+/// call <see cref="Wake"/>. Disposing cancels all watches.
 /// </summary>
 public sealed class FetchTargets(TimeProvider time) : IDisposable
 {
     /// <summary>
-    /// After this time a fetch reads the resting partitions, too. That shows the leader that a follower is alive, and finds what wakes no
-    /// target, such as a new log start offset.
+    /// The interval at which resting partitions are read too. This shows the leader that a follower is alive, and detects changes that wake
+    /// no target, such as a new log start offset.
     /// </summary>
     private const int FullReadIntervalMs = 100;
 
-    /// <summary>The same for a large session, whose full read takes milliseconds. An idle follower fetches just as often.</summary>
+    /// <summary>
+    /// The full read interval of a large session, where a full read takes milliseconds. It matches an idle follower's fetch interval.
+    /// </summary>
     private const int LargeFullReadIntervalMs = 500;
 
     private const int LargeCount = 500;
@@ -63,7 +65,7 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
         _due.RemoveAll(targets.Contains);
     }
 
-    /// <summary>The others are read before this one from now on, so that each gets its turn within the limit of bytes.</summary>
+    /// <summary>Moves a target to the end of the read order, so that all partitions get a fair share of the byte limit.</summary>
     public void MoveToEnd(FetchTarget target) => (target.ReadOrder, _isSorted) = (++_lastReadOrder, false);
 
     public void MakeDue(FetchTarget target)
@@ -77,7 +79,8 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
     public void MakeAllDue() => _all.ForEach(MakeDue);
 
     /// <summary>
-    /// A wait ends with a full read. But each new partition interrupts its follower's fetch, too often for a large session.
+    /// Schedules a full read after a wait. An interrupted large session skips it, because every new partition interrupts its follower's
+    /// fetch.
     /// </summary>
     public void EndWait()
     {
@@ -102,10 +105,10 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
         MakeAllDue();
     }
 
-    /// <summary>Takes the targets out that the fetch has set to rest.</summary>
+    /// <summary>Removes the targets that are now resting from the due list.</summary>
     public void EndFetch() => _due.RemoveAll(static target => target.IsResting);
 
-    /// <summary>The targets that may have news, in the order in which to read them. Valid until the next change.</summary>
+    /// <summary>Returns the targets that may have new data, in read order. The list is valid until the next change.</summary>
     public List<FetchTarget> CollectDue()
     {
         lock (_lock)
@@ -133,7 +136,8 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
             return _hasNews ? Task.CompletedTask : (_waiter = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
     }
 
-    /// <param name="target">The target that may have news; null only ends the wait.</param>
+    /// <summary>Wakes the waiting fetch. Thread-safe.</summary>
+    /// <param name="target">The target that may have new data; null only ends the wait.</param>
     public void Wake(FetchTarget? target = null)
     {
         TaskCompletionSource? waiter;
@@ -150,7 +154,9 @@ public sealed class FetchTargets(TimeProvider time) : IDisposable
     public void Dispose() => _all.ForEach(static target => target.EndWatch());
 }
 
-/// <summary>What a client wants of one partition, and in a session what it was last sent. Belongs to one fetch at a time.</summary>
+/// <summary>
+/// The fetch state of one partition: the requested position and, in a session, the offsets last sent. One fetch uses it at a time.
+/// </summary>
 public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition wanted) : IOffsetWaiter
 {
     private Watch _records;
@@ -158,10 +164,10 @@ public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition 
 
     public FetchKey Key { get; } = key;
 
-    /// <summary>Where to read, as the last request that named the partition says.</summary>
+    /// <summary>The fetch position from the latest request that included this partition.</summary>
     public FetchPosition Wanted { get; set; } = wanted;
 
-    /// <summary>The replica that the last read found, which saves the next one the lookup.</summary>
+    /// <summary>The replica that the last read found, cached to avoid another lookup.</summary>
     internal Partition? Partition { get; set; }
 
     public long FetchOffset => Wanted.Offset;
@@ -172,7 +178,7 @@ public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition 
 
     public long SentLogStartOffset { get; set; } = -1;
 
-    /// <summary>Lower ones are read first.</summary>
+    /// <summary>The sort key for reading; lower values are read first.</summary>
     public long ReadOrder { get; set; }
 
     public bool IsResting { get; set; }
@@ -180,7 +186,7 @@ public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition 
     /// <summary>Wakes the target when the monitor of readable records reaches the offset. The watch outlasts the fetch.</summary>
     internal void WatchRecords(OffsetMonitor monitor, long offset) => Renew(ref _records, monitor, offset);
 
-    /// <summary>A second watch, for a replica that serves consumers.</summary>
+    /// <summary>Wakes the target when the high watermark reaches the offset. Used for followers that serve consumers.</summary>
     internal void WatchHighWatermark(OffsetMonitor monitor, long offset) => Renew(ref _highWatermark, monitor, offset);
 
     private void Renew(ref Watch watch, OffsetMonitor monitor, long offset)

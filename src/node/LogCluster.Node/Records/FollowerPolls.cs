@@ -8,7 +8,7 @@ namespace LogCluster.Node.Records;
 /// </summary>
 public static class FollowerPolls
 {
-    /// <summary>A smaller cluster has too few polls to benefit.</summary>
+    /// <summary>The minimum cluster size for aligning polls. A smaller cluster has too few polls to benefit.</summary>
     private const int BrokersMin = 8;
 
     /// <summary>

@@ -3,7 +3,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
 
-/// <summary>The schemas of the cluster, as the <see cref="ProduceService"/> needs them. Thread-safe.</summary>
+/// <summary>Provides schema validation to the <see cref="ProduceService"/>. Thread-safe.</summary>
 public interface ISchemaGuard
 {
     /// <summary>Starts the validation of one batch.</summary>
@@ -13,16 +13,14 @@ public interface ISchemaGuard
     /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
     Task<bool> TryRefreshAsync();
 
-    /// <summary>
-    /// Runs costly work, of which a node does only a little at once. A user has one piece at a time, and users take turns.
-    /// </summary>
+    /// <summary>Runs expensive work with limited concurrency. Each user runs one work item at a time, and users take turns.</summary>
     Task<T> RunInTurnAsync<T>(Principal user, Func<T> work);
 }
 
 /// <summary>Checks one batch against the schemas that the node knows. Not thread-safe.</summary>
 public interface ISchemaCheck : IBatchCondition
 {
-    /// <summary>It has refused an id, which newer schemas may allow.</summary>
+    /// <summary>Whether the check rejected a schema id that refreshed schemas might allow.</summary>
     bool HasMissed { get; }
 
     /// <summary>Whether the check has used up its turn. Its error is then provisional, and the next call resumes at that record.</summary>

@@ -11,12 +11,12 @@ namespace LogCluster.Node.Records;
 /// <summary>Reads the committed records of any partition from inside the cluster. Thread-safe.</summary>
 public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter router)
 {
-    /// <summary>The first version with topic ids, so a new topic of the same name gives nothing.</summary>
+    /// <summary>The first Fetch version with topic ids, which prevent reading from a recreated topic of the same name.</summary>
     private const short FetchVersion = 13;
 
     private const short ListOffsetsVersion = 9;
 
-    /// <summary>Makes one attempt, and does not wait for records.</summary>
+    /// <summary>Fetches committed batches from the partition leader, without retrying or waiting for new records.</summary>
     /// <param name="lastEpoch">The leader epoch of the record before the offset, if it is known. It shows a truncation (KIP-320).</param>
     public async Task<FetchedBatches> FetchAsync(TopicPartition source, Uuid topicId, long offset, LeaderEpoch lastEpoch, int bytesMax)
     {
@@ -33,7 +33,7 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
     }
 
     /// <summary>
-    /// The high watermark, from a leader that knows it: all that was committed before this call is below. Null without such a leader.
+    /// Returns the leader's high watermark, which covers everything committed before this call; null if no leader can provide it.
     /// </summary>
     public Task<long?> FindHighWatermarkAsync(TopicPartition source) =>
         router.CallAsync<long?>(

@@ -12,11 +12,13 @@ public sealed class OwnerGuard(RecordContext node)
 {
     public bool HasAuthorizer => node.Authorizer.Policy is not null;
 
-    /// <summary>Says which permission the owner has lost, as a clause, and audits that; null if the work may continue.</summary>
+    /// <summary>
+    /// Describes a permission that the owner has lost, as a clause, and audits the denial; null if the work may continue.
+    /// </summary>
     public string? FindDenial(Sender? owner, params IEnumerable<TopicPermission> permissions) =>
         owner is null ? null : node.Authorizer.AccessOf(owner.Value).FindDenial(permissions, isAudited: true);
 
-    /// <summary>The most bytes to write or read at a time, so that a quota gives an even flow.</summary>
+    /// <summary>Returns the maximum bytes to read or write at a time, so that throttled work flows steadily.</summary>
     /// <param name="key">One of <see cref="QuotaKeys"/>.</param>
     public int BytesMax(Sender? owner, string key) =>
         node.Quotas.BytesPerSample(owner is null ? null : node.Quotas.QuotaOf(owner.Value, key));

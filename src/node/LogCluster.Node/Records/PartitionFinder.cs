@@ -27,7 +27,9 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
     /// <summary>Whether an AMQP queue owns the topic.</summary>
     public bool IsOfQueue(string topic) => QueueResources.QueueIdOf(ConfigResource.Topic(topic), metadata.Current) is not null;
 
-    /// <summary>The topic is unknown, other brokers hold the partition, or its log could not be opened.</summary>
+    /// <summary>
+    /// Returns the error for a partition without a local replica: it is unknown, it is on other brokers, or its log could not be opened.
+    /// </summary>
     public ErrorCode WhyMissing(in TopicKey key, int index)
     {
         var image = metadata.Current;

@@ -9,8 +9,8 @@ using LogCluster.Records;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The guarded write to any leader, on behalf of a principal: for exchanges, dead letters, and a protocol whose clients cannot be
-/// redirected. Thread-safe. A write passes these steps:
+/// Writes to any partition leader on behalf of a principal, enforcing its permissions and quotas. It serves exchanges, dead letters and
+/// protocols that cannot redirect clients. Thread-safe. A write has these steps:
 /// <list type="number">
 /// <item>
 /// Its topic must not be a system topic, and the sender needs WRITE on it. A Kafka leader would only check this node's permissions.
@@ -22,12 +22,15 @@ namespace LogCluster.Node.Records;
 /// </summary>
 public sealed class ProduceRouter(RecordContext node, ProduceService local, LeaderRouter router)
 {
-    /// <summary>The first version with topic ids, so a new topic of the same name gets nothing.</summary>
+    /// <summary>The first Produce version with topic ids, which prevent writing to a recreated topic of the same name.</summary>
     private const short ProduceVersion = 13;
     private const short AllAcks = -1;
     private const int TimeoutMs = 4_000;
 
-    /// <summary>Makes one attempt, and returns the error of that Produce. After a retriable one the batch may have been appended.</summary>
+    /// <summary>
+    /// Writes a batch on behalf of a sender, without retrying, and returns the Produce error code. After a retriable error, the batch may
+    /// have been appended.
+    /// </summary>
     public Task<ErrorCode> WriteAsync(Sender sender, RoutedBatch batch) => WriteMessagesAsync(sender, batch);
 
     /// <summary>Writes client messages with this node's permissions. The caller has authorized them, or they have no owner.</summary>
@@ -97,8 +100,10 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
 }
 
 /// <summary>One record batch for a <see cref="ProduceRouter"/>, which may change its bytes.</summary>
-/// <param name="IsAbandoned">True when the caller has ended. It then leaves its wait for the quota, and is not sent.</param>
-/// <param name="IsRetry">An earlier attempt has paid for it, so a partition that is offline does not use up the quota.</param>
+/// <param name="IsAbandoned">Returns true once the caller has stopped. The batch then stops waiting for quota, and is not sent.</param>
+/// <param name="IsRetry">
+/// Whether an earlier attempt was charged. Retries are free, so an offline partition does not exhaust the quota.
+/// </param>
 public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> Bytes, Func<bool> IsAbandoned, bool IsRetry = false)
 {
     /// <inheritdoc cref="ProduceCall.LeavesHeadroom"/>
@@ -110,9 +115,9 @@ public sealed record RoutedBatch(TopicImage Topic, int Partition, Memory<byte> B
     /// <summary>The transactional id of a transactional batch; otherwise null.</summary>
     public string? TransactionalId { get; init; }
 
-    /// <summary>The caller has just built the batch, so a leader in this process does not verify its checksum.</summary>
+    /// <summary>Whether the caller has just built the batch, so that a leader in this process can skip checksum verification.</summary>
     public bool IsLocal { get; init; }
 
-    /// <summary>The values that the batch still lacks. A leader in this process writes them without a copy.</summary>
+    /// <summary>The record values not yet copied into the batch. A leader in this process writes them without copying.</summary>
     public DeferredValues? Deferred { get; init; }
 }

@@ -15,7 +15,7 @@ using LogCluster.Rules;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The only way by which the records of a client reach a log, whatever its protocol. Thread-safe. A call passes these steps:
+/// Appends client records to partition logs. All protocols must write through this service. Thread-safe. A call has these steps:
 /// <list type="number">
 /// <item>Its bytes count in the client's quota, also if they are refused.</item>
 /// <item>The client needs WRITE on each topic, and on its transactional id.</item>
@@ -35,7 +35,7 @@ public sealed class ProduceService(
     ISchemaGuard schemas
 )
 {
-    /// <summary>The default timeout of clients. A longer wait needs memory from the budget.</summary>
+    /// <summary>The longest wait that reserves no memory from the budget. It equals the default request timeout of clients.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(30);
 
     /// <summary>The time after which a paused schema validation is abandoned: the default delivery timeout of Java producers.</summary>
@@ -44,8 +44,8 @@ public sealed class ProduceService(
     private readonly RejectedBatches _rejected = new(node.Time);
 
     /// <summary>
-    /// Gives each batch its result; afterwards the memory of the batches is not used again. It completes at once unless a transaction must
-    /// be verified or a schema applied. To keep the order of its records, a connection must start no other call until then.
+    /// Appends the batches and sets their results; their memory is not used afterwards. Completes synchronously unless it must verify a
+    /// transaction or validate schemas. To preserve record order, a connection must not start another call until then.
     /// </summary>
     public ValueTask AppendAsync(in Client client, ProduceCall call)
     {
@@ -60,7 +60,7 @@ public sealed class ProduceService(
         return AppendPaidAsync(sender: null, call);
     }
 
-    /// <summary>All steps but the quota.</summary>
+    /// <summary>Authorizes and appends batches without charging the quota.</summary>
     /// <param name="sender">Null for the cluster itself.</param>
     internal ValueTask AppendPaidAsync(Sender? sender, ProduceCall call)
     {
@@ -75,7 +75,7 @@ public sealed class ProduceService(
         return AppendAllAsync(call, transaction);
     }
 
-    /// <summary>Completes when the results are final: the batches are as safe as the call's acks demand, or have an error.</summary>
+    /// <summary>Waits until each appended batch satisfies the call's acks setting or has an error. The results are then final.</summary>
     public async ValueTask AcknowledgeAsync(ProduceCall call, int timeoutMs)
     {
         if (call.Pending is { } pending)
@@ -175,7 +175,7 @@ public sealed class ProduceService(
         }
     }
 
-    /// <summary>Gives the batch its result; false if validation is paused or needs the newest schemas.</summary>
+    /// <summary>Appends a batch and sets its result. Returns false if validation is paused or requires refreshed schemas.</summary>
     private bool TryAppend(ProduceCall call, ProducedBatch batch, Partition? partition, ProducedTransaction? transaction)
     {
         if (AppendInOrder(call, batch, partition, transaction) is not { } result)
@@ -272,19 +272,21 @@ public sealed class ProduceService(
         error is ErrorCode.NotLeaderOrFollower or ErrorCode.KafkaStorageError ? ErrorCode.NotEnoughReplicasAfterAppend : error;
 }
 
-/// <summary>The batches that a client sends at once, on their way through the <see cref="ProduceService"/>. Used once.</summary>
+/// <summary>The batches of one produce request, with their processing state in the <see cref="ProduceService"/>. Used once.</summary>
 /// <param name="Acks">-1 waits for all in-sync replicas, 1 for the leader, and 0 for nothing.</param>
 /// <param name="Version">The version of Produce whose rules for batches and transactions apply.</param>
 /// <param name="SizeBytes">The size of the call on the wire, which counts in the client's quota.</param>
 public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string? TransactionalId, short Version, int SizeBytes)
 {
-    /// <summary>The caller for which the <see cref="ProduceRouter"/> of another node sends the call. It counts only from a node.</summary>
+    /// <summary>
+    /// The caller on whose behalf another node's <see cref="ProduceRouter"/> sent this call. Ignored unless the sender is a node.
+    /// </summary>
     public Caller? OnBehalfOf { get; init; }
 
-    /// <summary>The <see cref="DiskHeadroom"/> may refuse the records with KAFKA_STORAGE_ERROR.</summary>
+    /// <summary>Whether <see cref="DiskHeadroom"/> may reject the records with KAFKA_STORAGE_ERROR.</summary>
     public bool LeavesHeadroom { get; init; }
 
-    /// <summary>Earlier batches are in flight. A log that cannot check the sequence responds with UNKNOWN_PRODUCER_ID.</summary>
+    /// <summary>Whether earlier batches are in flight. If so, a log that cannot check the sequence returns UNKNOWN_PRODUCER_ID.</summary>
     public bool IsPipelined { get; init; }
 
     /// <inheritdoc cref="RoutedBatch.IsLocal"/>
@@ -292,10 +294,12 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     internal BatchWriter Writer { get; set; }
 
-    /// <summary>Null for the cluster itself.</summary>
+    /// <summary>The principal that is writing; null for the cluster itself.</summary>
     internal Principal? User { get; set; }
 
-    /// <summary>The producer is a client's own. Those of nodes, which write for AMQP and for standing work, meet no limit.</summary>
+    /// <summary>
+    /// Whether the producer belongs to a client. Node producers, which write for AMQP and background work, are exempt from producer limits.
+    /// </summary>
     internal bool IsOfClient { get; set; }
 
     internal long StartedAt { get; set; }
@@ -307,7 +311,7 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
     internal List<(Partition Partition, ProducedBatch Batch)>? Pending { get; set; }
 }
 
-/// <summary>One record batch for one partition, and what became of it.</summary>
+/// <summary>One record batch for one partition, with the result of its append.</summary>
 public sealed class ProducedBatch(TopicKey topic, int partition, RecordData records)
 {
     private ProduceResult? _result;

@@ -10,8 +10,8 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The transaction of a Produce request. Its coordinator has to verify the partitions that do not know it yet; otherwise a batch that
-/// arrives late would begin a hanging transaction. Belongs to one request.
+/// Verifies the transaction of one Produce request. The coordinator must confirm each partition in which the transaction is not open yet;
+/// otherwise a late batch could start a hanging transaction. Belongs to one request.
 /// </summary>
 internal sealed class ProducedTransaction
 {
@@ -28,7 +28,7 @@ internal sealed class ProducedTransaction
 
     private ProducedTransaction(TransactionalProducer producer, short version) => (_producer, _version) = (producer, version);
 
-    /// <summary>The reason to refuse all partitions of the request.</summary>
+    /// <summary>The error that rejects all partitions of the request; null if there is none.</summary>
     public ProduceResult? Refusal { get; private set; }
 
     /// <summary>True if the coordinator must be asked before the batches may be appended.</summary>
@@ -102,7 +102,7 @@ internal sealed class ProducedTransaction
             };
     }
 
-    /// <summary>True when a marker arrived since the last time.</summary>
+    /// <summary>Renews the verification guards. Returns true if a transaction marker has arrived since they were last taken.</summary>
     private bool RenewGuards()
     {
         var hasChanged = false;
@@ -117,8 +117,8 @@ internal sealed class ProducedTransaction
     }
 
     /// <summary>
-    /// The first batch for a partition was refused. The producer sends it again, or its records in smaller batches, and until then no later
-    /// batch may take its place.
+    /// Records that the first batch for a partition was rejected. Later batches must not overtake it before the producer retries it,
+    /// possibly split into smaller batches.
     /// </summary>
     public void ExpectRetry(Partition partition)
     {
@@ -127,7 +127,7 @@ internal sealed class ProducedTransaction
     }
 
     /// <summary>
-    /// Returns the coordinator's response for a partition. Null for a partition that knows the transaction, or a batch outside of it.
+    /// Returns a partition's verification result; null if the transaction is already open there or the batch is not transactional.
     /// </summary>
     public Verification? VerificationOf(TopicPartition partition) =>
         _verifications.TryGetValue(partition, out var verification) ? verification : null;

@@ -13,12 +13,16 @@ namespace LogCluster.Node.Records;
 /// </summary>
 public sealed class ProducerLimits(MetadataCache metadata, PartitionFinder partitions, NodeRuntime runtime)
 {
-    /// <summary>A count looks at all topics. Until the next one, the admitted producers are added to it.</summary>
+    /// <summary>
+    /// The interval between producer recounts, which scan all topics. In between, admitted producers are added to the cached count.
+    /// </summary>
     private const int RecountMs = 1_000;
 
     private readonly Dictionary<string, (long Count, long CountedMs)> _byTenant = new(StringComparer.Ordinal);
 
-    /// <summary>Null if the batch may be appended. A refusal is reported.</summary>
+    /// <summary>
+    /// Checks a batch against the tenant's producer limit. Returns null if it may be appended; otherwise reports and returns the error.
+    /// </summary>
     internal Fault? Admit(Partition partition, ReadOnlySpan<byte> records)
     {
         if (
@@ -52,7 +56,9 @@ public sealed class ProducerLimits(MetadataCache metadata, PartitionFinder parti
             return !_byTenant.TryGetValue(tenant, out var known) || monotonicMs - known.CountedMs >= RecountMs;
     }
 
-    /// <summary>Takes the locks of the logs, so it must not run under the lock that all tenants share.</summary>
+    /// <summary>
+    /// Counts a tenant's producers on this node. This takes log locks, so it must not run under the lock that all tenants share.
+    /// </summary>
     private long Count(string tenant) =>
         metadata
             .Current.TopicsOf(tenant)

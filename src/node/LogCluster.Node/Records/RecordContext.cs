@@ -7,8 +7,8 @@ using LogCluster.Node.Quotas;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The guards and the accounts that every service for records uses. Only the services get it: a protocol calls a service, and so can
-/// neither skip a guard nor forget an account. Thread-safe.
+/// The authorization, quota and metrics components that the record services share. Only the services receive it, so a protocol cannot skip
+/// a check or its accounting. Thread-safe.
 /// </summary>
 /// <param name="Metrics">Null on a node that measures nothing.</param>
 /// <param name="WaitingBudget">The memory of requests that wait for long; see <see cref="Runtime.BudgetedWait"/>.</param>

@@ -4,7 +4,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Node.Records;
 
-/// <summary>Records by topic, produced and fetched; errors; and waiting requests.</summary>
+/// <summary>The metrics for produce and fetch requests: bytes per topic, errors and waiting requests.</summary>
 public sealed class RecordMetrics(Meter meter, TopicLabels topics)
 {
     private readonly Counter<long> _produced = meter.CreateCounter<long>(

@@ -13,7 +13,9 @@ namespace LogCluster.Node.Records;
 /// </summary>
 internal sealed class RejectedBatches(TimeProvider time)
 {
-    /// <summary>The default request timeout of clients. A producer may abandon its batch, so the deferral must end.</summary>
+    /// <summary>
+    /// How long a rejection is remembered: the default client request timeout. A producer may abandon its batch, so deferral must end.
+    /// </summary>
     private const long RetentionMs = 30_000;
 
     /// <summary>After this many new entries, only the newest this many are retained. That limits the table to a few megabytes.</summary>

@@ -23,6 +23,7 @@ public sealed class TrafficHistory(TimeProvider time)
         Interlocked.Add(ref period.ProducedBytes, bytes);
     }
 
+    /// <summary>Records the latency of a completed produce request.</summary>
     /// <param name="startedAt">The timestamp at which the node got the produce request.</param>
     public void OnAcknowledged(long startedAt)
     {
@@ -36,7 +37,7 @@ public sealed class TrafficHistory(TimeProvider time)
 
     public void OnFetched(long bytes) => Interlocked.Add(ref Current().FetchedBytes, bytes);
 
-    /// <summary>Reports the periods from this time on that have ended.</summary>
+    /// <summary>Returns the traffic of the completed periods since a time, given in Unix milliseconds.</summary>
     public TrafficReport Since(long sinceMs)
     {
         var toMs = StartOf(time);

@@ -40,7 +40,10 @@ internal sealed class ControllerInSyncChanges(NodeId self, ImageBrokers brokers,
         }
     }
 
-    /// <summary>LeaderRecoveryState stays at recovered: a leader that proposes has recovered from an unclean election (KIP-704).</summary>
+    /// <summary>
+    /// Converts a proposal to its wire form. LeaderRecoveryState keeps its default, recovered, because a leader that proposes has recovered
+    /// from any unclean election (KIP-704).
+    /// </summary>
     private static AlterPartitionRequest.PartitionData Describe(InSyncProposal proposal) =>
         new()
         {

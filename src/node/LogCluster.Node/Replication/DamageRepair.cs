@@ -13,7 +13,8 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
     : IDisposable
 {
     /// <summary>
-    /// A leader commits its records within one fetch of its followers. After this many fetches without a record, it does not have them.
+    /// The number of empty fetches after which the leader is assumed to lack the records. A leader commits records within one follower
+    /// fetch.
     /// </summary>
     private const int EmptyFetchesMax = 10;
 

@@ -8,13 +8,12 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Reports to the controller in which log directory each replica of this node is, where the metadata says otherwise (AssignReplicasToDirs,
-/// KIP-858). One request at a time carries all that is waiting. <see cref="Assign"/> may be called from any thread; started and stopped
-/// once.
+/// Reports the log directories of local replicas to the controller when the metadata differs (AssignReplicasToDirs, KIP-858). Pending
+/// assignments are batched, with one request in flight. Any thread may call <see cref="Assign"/>; started and stopped once.
 /// </summary>
 public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, TimeProvider time)
 {
-    /// <summary>Replicas in one request: the limit of Kafka's brokers.</summary>
+    /// <summary>The maximum number of replicas per request, as in Kafka.</summary>
     private static int ReplicasPerRequestMax => Knob.Of(2_250);
 
     /// <summary>The pause after a failed request: the controller may be changing.</summary>
@@ -24,12 +23,13 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
     private readonly SortedDictionary<(Uuid TopicId, int Partition), Uuid> _wanted = [];
     private readonly AsyncSignal _wakes = new(time);
 
+    /// <summary>Queues a replica's directory assignment for the controller.</summary>
     /// <param name="directory">
     /// The replica's directory. <see cref="DirectoryIds.Lost"/> makes the controller remove the replica from leadership and ISR.
     /// </param>
     public void Assign(Uuid topicId, int partition, Uuid directory)
     {
-        // A registration under an older metadata.version has no directories, so the controller would take each one for lost.
+        // A registration under an older metadata.version lists no directories, so the controller would treat each as lost.
         if (brokers.Image.Brokers.GetValueOrDefault(self) is { LogDirectories.IsEmpty: true })
             return;
         lock (_lock)
@@ -37,7 +37,7 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
         _wakes.Set();
     }
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Sends pending assignments until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync(ControllerClient controller)
     {
         while (!_wakes.IsClosed)
@@ -59,7 +59,7 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
             return [.. _wanted.Take(ReplicasPerRequestMax)];
     }
 
-    /// <summary>Returns false when something must be sent again.</summary>
+    /// <summary>Sends one batch of assignments. Returns false if any must be retried.</summary>
     private async Task<bool> SendAsync(ControllerClient controller, List<KeyValuePair<(Uuid TopicId, int Partition), Uuid>> batch)
     {
         var request = new AssignReplicasToDirsRequest { BrokerId = self.Value, BrokerEpoch = brokers.OwnEpoch };
@@ -84,8 +84,8 @@ public sealed class DirectoryAssignments(NodeId self, ImageBrokers brokers, Time
     }
 
     /// <summary>
-    /// Removes what the controller has stored, and what it will never store: the topic is gone, the replica moved away, or no other replica
-    /// is in sync.
+    /// Dequeues the assignments that the controller stored or permanently rejected, because the topic is deleted, the replica was
+    /// reassigned, or no other replica is in sync. Returns whether all results were final.
     /// </summary>
     private bool RemoveDone(AssignReplicasToDirsResponse response)
     {

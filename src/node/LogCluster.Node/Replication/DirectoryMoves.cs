@@ -23,7 +23,7 @@ public sealed partial class DirectoryMoves(
     ILogger logger
 )
 {
-    /// <summary>The time between looks at replicas that are nearly copied, and at those that have to wait.</summary>
+    /// <summary>The polling interval for moves that are nearly complete or blocked.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>The time until a new directory that the controller did not store is reported again.</summary>
@@ -37,7 +37,7 @@ public sealed partial class DirectoryMoves(
     private long WallClockMs => time.WallClockMs();
 
     /// <summary>
-    /// Begins a move, which replaces one that is in progress. A move to the replica's own directory only ends that one. Throws
+    /// Starts moving a replica, replacing any move in progress. A move to the replica's current directory only cancels that move. Throws
     /// <see cref="IOException"/>.
     /// </summary>
     public void Begin(Partition partition, LogDirectory target)
@@ -62,7 +62,7 @@ public sealed partial class DirectoryMoves(
     private void Assign(Partition partition, LogDirectory directory) =>
         assignments.Assign(partition.TopicId, partition.TopicPartition.Partition, directory.Id);
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Advances the moves until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync(PartitionTable partitions)
     {
         while (!_wakes.IsClosed)
@@ -82,7 +82,9 @@ public sealed partial class DirectoryMoves(
 
     public void Stop() => _wakes.Close();
 
-    /// <summary>Copies the next records of a replica. True if it lacks many more.</summary>
+    /// <summary>
+    /// Copies a replica's next records, and finishes the move once it has caught up. Returns true if many records remain.
+    /// </summary>
     private bool Advance(LogMove move, PartitionTable partitions)
     {
         var name = move.Log.Partition;
@@ -91,7 +93,7 @@ public sealed partial class DirectoryMoves(
             || partition.Log != move.Log
         )
             return false;
-        // Nothing may be left to copy, so no write would notice it, and the controller would take the replica for lost.
+        // With nothing left to copy, no write would detect the failed target, and the controller would treat the replica as lost.
         if (move.Target.Fault is { } broken)
         {
             End(partition, move, broken);
@@ -116,7 +118,7 @@ public sealed partial class DirectoryMoves(
         }
         catch (Exception fault)
         {
-            // Also an unexpected one: the other moves must continue.
+            // Catch unexpected failures too, because the other moves must continue.
             End(partition, move, fault);
         }
 
@@ -141,7 +143,7 @@ public sealed partial class DirectoryMoves(
         }
     }
 
-    /// <summary>Ends a move that has failed. Also when the disk is full: the other partitions there need the space.</summary>
+    /// <summary>Cancels a failed move. A full target disk also cancels it, because the other partitions there need the space.</summary>
     private void End(Partition partition, LogMove move, Exception fault)
     {
         // The replica may have been deleted meanwhile, or has another target now.

@@ -4,8 +4,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// The fetcher's side of an incremental fetch session (KIP-227). It remembers what the leader knows, so a request has only what changed. A
-/// request that failed or was rejected makes the next one complete. Belongs to its fetcher.
+/// The follower's side of an incremental fetch session (KIP-227). It tracks the state sent to the leader, so requests contain only changes.
+/// A failed or rejected request is followed by a full fetch. Belongs to its fetcher.
 /// </summary>
 internal sealed class FetcherSession
 {
@@ -21,15 +21,16 @@ internal sealed class FetcherSession
 
     public int Count => _wanted.Count;
 
-    /// <summary>The next request names every partition.</summary>
+    /// <summary>Whether the next request is a full fetch, which lists every partition.</summary>
     public bool IsFull => _epoch == FullEpoch;
 
     /// <summary>
-    /// The next request starts a session. It must not wait for records, because partitions can be added only to a session that exists.
+    /// Whether the next request creates a session. It must not wait for records, because partitions can be added only to an existing
+    /// session.
     /// </summary>
     public bool IsStarting => IsFull && !_isDenied;
 
-    /// <summary>There are changes that the leader does not know.</summary>
+    /// <summary>Whether there are changes that have not been sent to the leader.</summary>
     public bool HasChanges => _changed.Count > 0 || _forgotten.Count > 0;
 
     public bool Contains(TopicIdPartition key) => _wanted.ContainsKey(key);
@@ -80,12 +81,11 @@ internal sealed class FetcherSession
     }
 
     /// <summary>
-    /// Takes the session id from the response to a complete request. A leader may decline to keep a session; then every request is
-    /// complete.
+    /// Stores the session id from a full fetch response. If the leader declines to create a session, every request is a full fetch.
     /// </summary>
     public void OnStarted(int sessionId) => (_id, _epoch, _isDenied) = (sessionId, sessionId == 0 ? FullEpoch : 1, sessionId == 0);
 
-    /// <summary>The leader does not know the session, or not in this state: the next request starts another one.</summary>
+    /// <summary>Resets the session after the leader rejected its id or epoch, so that the next request creates a new session.</summary>
     public void OnRejected(ErrorCode error)
     {
         if (error == ErrorCode.FetchSessionIdNotFound)
@@ -93,6 +93,6 @@ internal sealed class FetcherSession
         _epoch = FullEpoch;
     }
 
-    /// <summary>The leader may or may not have seen the last request.</summary>
+    /// <summary>Forces a full fetch after a lost response, because the leader may or may not have processed the request.</summary>
     public void OnLost() => _epoch = FullEpoch;
 }

@@ -11,7 +11,7 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
 
     public Partition Partition => partition;
 
-    /// <summary>Under another epoch the partition gets another assignment, maybe to another fetcher.</summary>
+    /// <summary>The leader epoch of this assignment. A new epoch creates a new assignment, possibly to another fetcher.</summary>
     public LeaderEpoch Epoch => epoch;
 
     public RetryTimer Backoff => backoff;
@@ -28,13 +28,13 @@ internal sealed class FollowedPartition(Partition partition, LeaderEpoch epoch, 
     /// <summary>True if the replica's log accepts no more records. The next leader epoch or a restart brings a new assignment.</summary>
     public bool HasFailed { get; set; }
 
-    /// <summary>When the log last named the failure that continues; null after a success.</summary>
+    /// <summary>When the ongoing failure was last logged; null after a success.</summary>
     public long? FailureLoggedAt { get; set; }
 
-    /// <summary>True once it has looked for a segment in the bucket at whose end it can begin.</summary>
+    /// <summary>Whether the fetcher has searched tiered storage for a segment at whose end this replica can start.</summary>
     public bool HasSoughtBucket { get; set; }
 
-    /// <summary>True while that search runs. Its task resets this from any thread.</summary>
+    /// <summary>Whether the tiered storage search is running. Its task resets this from any thread.</summary>
     public bool IsSeekingBucket
     {
         get => _isSeekingBucket;

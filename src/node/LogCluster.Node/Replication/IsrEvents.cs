@@ -27,7 +27,7 @@ internal sealed partial class IsrEvents(IReplicaBrokers brokers, TimeProvider ti
             _changes.TryPost(new Change(broker, HasJoined: true, partition.TopicPartition, null));
     }
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Logs batches of ISR changes until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync()
     {
         while (await _changes.WaitAsync())

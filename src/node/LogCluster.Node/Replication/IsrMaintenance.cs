@@ -9,7 +9,7 @@ namespace LogCluster.Node.Replication;
 /// </summary>
 internal sealed class IsrMaintenance(PartitionTable partitions, TimeSpan lagMax, TimeProvider time) : IDisposable
 {
-    /// <summary>Partitions to check before other tasks get the thread.</summary>
+    /// <summary>The number of partitions to check before yielding the thread.</summary>
     private static int PartitionsPerTurnMax => Knob.Of(256);
 
     private readonly CancellationTokenSource _stop = new();
@@ -18,7 +18,7 @@ internal sealed class IsrMaintenance(PartitionTable partitions, TimeSpan lagMax,
 
     public void Dispose() => _stop.Dispose();
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Checks the followers periodically until <see cref="Stop"/> is called.</summary>
     public async Task RunAsync()
     {
         try

@@ -76,7 +76,10 @@ public sealed class NodeReplication : IDisposable
         BrokerRestarted += _fetchers.Disconnect;
     }
 
-    /// <summary>What all partitions of the node share. <paramref name="changed"/> is called for each partition whose log changed.</summary>
+    /// <summary>
+    /// Creates the replication context that all local partitions share. <paramref name="changed"/> is called for each partition whose log
+    /// changed.
+    /// </summary>
     public ReplicationContext ContextFor(Action<Partition> changed) =>
         new(_self, _time, _brokers)
         {
@@ -111,7 +114,8 @@ public sealed class NodeReplication : IDisposable
     public PeerAddress? AddressOf(NodeId broker) => _brokers.AddressOf(broker, _listener);
 
     /// <summary>
-    /// Takes the brokers from a new image. Must be called before the partitions apply the image: they ask which brokers may join the ISR.
+    /// Updates the broker list from a new image. Call it before the partitions apply the image, because they check which brokers may join
+    /// the ISR.
     /// </summary>
     public void Apply(MetadataImage image)
     {
@@ -127,8 +131,8 @@ public sealed class NodeReplication : IDisposable
     }
 
     /// <summary>
-    /// Called by the metadata loader when a broker has registered again. It may have another machine under the same name, so requests to
-    /// the old one would wait for their timeout.
+    /// Called by the metadata loader when a broker has registered again. Its host name may now refer to another machine, so requests on old
+    /// connections would wait until they time out.
     /// </summary>
     public Action<NodeId>? BrokerRestarted { get; set; }
 
@@ -228,7 +232,7 @@ public sealed class ImageBrokers(NodeId self) : IReplicaBrokers
         set => _image = value;
     }
 
-    /// <summary>Null until the broker starts its services.</summary>
+    /// <summary>The fencing gate, which tracks contact with the controller; null until the broker starts its services.</summary>
     public FencingGate? Gate { get; set; }
 
     public bool IsInDoubt => Gate?.IsInDoubt != false;

@@ -11,10 +11,9 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Follows partitions of one leader. A loop fetches, appends the records, and fetches again. A partition that is added during a long poll
-/// does not wait for its end: a second request of the session names it, and ends the first. Problems of one partition do not delay the
-/// others. Throttled replicas outside the ISR wait while the quota is exceeded (KIP-73). <see cref="Follow"/> and <see cref="Forget"/> may
-/// be called from any thread; started and stopped once.
+/// Replicates partitions from one leader in a fetch-and-append loop. If a partition is added during a long poll, a second request in the
+/// session adds it and completes the first. A failing partition does not delay the others. Throttled replicas outside the ISR wait while
+/// the quota is exceeded (KIP-73). Any thread may call <see cref="Follow"/> and <see cref="Forget"/>; started and stopped once.
 /// </summary>
 /// <param name="failed">Receives the unexpected failure of a single partition.</param>
 internal sealed partial class ReplicaFetcher(
@@ -26,18 +25,18 @@ internal sealed partial class ReplicaFetcher(
     ILogger logger
 ) : IDisposable
 {
-    /// <summary>Partitions to append to before other tasks get the thread.</summary>
+    /// <summary>The number of partitions to append to before yielding the thread.</summary>
     private static int PartitionsPerTurnMax => Knob.Of(64);
 
-    /// <summary>How often the log repeats that a partition cannot be copied.</summary>
+    /// <summary>The interval at which a partition's ongoing replication failure is logged again.</summary>
     private static readonly TimeSpan FailureLogInterval = TimeSpan.FromMinutes(10);
 
-    /// <summary>Shorter than a sample of the quota, so throttled partitions resume soon after they may.</summary>
+    /// <summary>The pause for throttled partitions. It is shorter than a quota sample, so they resume promptly.</summary>
     private static readonly TimeSpan ThrottlePause = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// How long a fetch waits until what the last one brought is durable (flush.policy=group). Partitions that take longer wait without the
-    /// others.
+    /// How long the next fetch waits for the previous records to become durable (<c>flush.policy=group</c>). Slower partitions are then
+    /// omitted from the fetch.
     /// </summary>
     private static readonly TimeSpan SyncMax = TimeSpan.FromMilliseconds(100);
 
@@ -51,7 +50,7 @@ internal sealed partial class ReplicaFetcher(
     private readonly RetryTimer _backoff = new(time, settings.BackoffMax);
     private volatile bool _isStopping;
 
-    /// <summary>Set from the first failed fetch to the next response.</summary>
+    /// <summary>When the leader became unreachable; null while it responds.</summary>
     private long? _unreachableSince;
     private Task? _loop;
 
@@ -89,11 +88,11 @@ internal sealed partial class ReplicaFetcher(
         {
             var wakes = _wakes.Version;
             ApplyAssignments();
-            // Without partitions nothing shows when the source is back.
+            // Without partitions, no fetch would detect that the leader is reachable again.
             if (_followed.Count == 0)
                 _unreachableSince = null;
             var pause = UpdateSession();
-            // Read once: if it passed between two looks, the fetcher would wait without an end.
+            // Read the backoff once: if it expired between two reads, the fetcher would wait indefinitely.
             var left = _backoff.Left;
             if (_session.Count == 0 || left > TimeSpan.Zero)
                 await _wakes.WaitAsync(wakes, left > TimeSpan.Zero ? left : pause);
@@ -183,7 +182,7 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>
-    /// Waits for what the response brought. One flush covers all partitions of a log directory, so they hardly wait longer than one.
+    /// Waits until the fetched records are durable. One flush covers a whole log directory, so many partitions take little longer than one.
     /// </summary>
     private async Task WaitUntilSyncedAsync()
     {
@@ -307,7 +306,8 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>
-    /// An unexpected failure delays only this partition. Throws <see cref="IOException"/> when the leader cannot be reached.
+    /// Applies the response for one partition. An unexpected failure delays only this partition. Throws <see cref="IOException"/> if the
+    /// leader is unreachable.
     /// </summary>
     private async ValueTask TryAppendAsync(FollowedPartition followed, FetchResponse.PartitionData answer)
     {
@@ -323,7 +323,9 @@ internal sealed partial class ReplicaFetcher(
         }
     }
 
-    /// <summary>OFFSET_OUT_OF_RANGE means that the bounds of the leader's log are needed.</summary>
+    /// <summary>
+    /// Appends a partition's fetched records. Returns OFFSET_OUT_OF_RANGE if the caller must look up the leader's log bounds.
+    /// </summary>
     private ErrorCode Append(FollowedPartition followed, FetchResponse.PartitionData answer)
     {
         if (answer.ErrorCode == ErrorCode.OffsetOutOfRange)
@@ -335,7 +337,7 @@ internal sealed partial class ReplicaFetcher(
             return ErrorCode.None;
         }
 
-        // This node has no bucket, and no retry helps: the operator has to learn of it.
+        // This node has no object store, so retries cannot help. Report it to the operator.
         if (answer.ErrorCode == ErrorCode.OffsetMovedToTieredStorage && !followed.Partition.Log.Config.IsTiered)
             return Report(followed, new FollowOutcome(answer.ErrorCode));
         if (answer.ErrorCode != ErrorCode.None)
@@ -362,7 +364,10 @@ internal sealed partial class ReplicaFetcher(
         return Report(followed, outcome);
     }
 
-    /// <summary>The leader's disk lacks the next records, or an empty replica can save copying what the bucket has.</summary>
+    /// <summary>
+    /// Returns whether the replica should start after the remote segments: the leader's disk lacks the next records, or an empty replica
+    /// can skip the uploaded records.
+    /// </summary>
     private bool MustStartFromBucket(FollowedPartition followed, FetchResponse.PartitionData answer)
     {
         var log = followed.Partition.Log;
@@ -379,7 +384,10 @@ internal sealed partial class ReplicaFetcher(
             );
     }
 
-    /// <summary>Runs beside the loop, because the bucket may be slow. The partition is not fetched meanwhile.</summary>
+    /// <summary>
+    /// Restarts the replica's log at the end of a remote segment. Runs outside the fetch loop, because the object store may be slow. The
+    /// partition is not fetched meanwhile.
+    /// </summary>
     private async Task StartFromBucketAsync(FollowedPartition followed, bool isOnlyWay)
     {
         var (partition, name) = (followed.Partition, followed.Partition.TopicPartition);
@@ -462,7 +470,9 @@ internal sealed partial class ReplicaFetcher(
             LogAppendFailed(followed.Partition.TopicPartition, source.Source, error);
     }
 
-    /// <summary>The follower's log ends outside the leader's log: one of them lost records, or this node was away for long.</summary>
+    /// <summary>
+    /// Realigns a follower whose log end offset is outside the leader's log, after either lost records or this node had a long outage.
+    /// </summary>
     private async Task ReconcileAsync(FollowedPartition followed)
     {
         if (await source.FindBoundsAsync(followed.Partition.TopicPartition, followed.Epoch) is var (start, end))

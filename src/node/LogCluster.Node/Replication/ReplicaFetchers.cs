@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// The fetchers of this node: <c>num.replica.fetchers</c> for each broker that leads partitions with a follower here, created when needed.
-/// They rest until <see cref="Start"/>. The partition table calls <see cref="OnRoleChanged"/>. Started and stopped once.
+/// Manages this node's replica fetchers: <c>num.replica.fetchers</c> per leader broker, created on demand. They are idle until
+/// <see cref="Start"/>. The partition table calls <see cref="OnRoleChanged"/>. Started and stopped once.
 /// </summary>
 /// <param name="failed">Receives the unexpected failure of a single partition, from any thread.</param>
 internal sealed class ReplicaFetchers(

@@ -9,11 +9,11 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Handles replicas that cannot do their work: the log failed, is damaged, could not be created, or the disk is full. If others are in
-/// sync, this broker reports the directory of such a replica as lost (KIP-858). The controller then elects another leader and removes the
-/// replica from the ISR. The damaged segments of a log are copied again from the leader, or all of it if need be. Any other replica resumes
-/// as a follower when its disk accepts records. Without another replica in sync it keeps its place and responds with errors.
-/// <see cref="ReportFailure"/> may be called from any thread; started and stopped once.
+/// Recovers replicas whose log has failed, is corrupt, could not be created, or is on a full disk. If other replicas are in sync, the
+/// replica <em>withdraws</em>: this broker reports its directory as lost (KIP-858). The controller then moves the leadership and removes
+/// the replica from the ISR. Corrupt segments, or the whole log if necessary, are recopied from the leader. Other replicas resume as
+/// followers when their disk accepts writes. The last in-sync replica does not withdraw, and returns errors. Any thread may call
+/// <see cref="ReportFailure"/>; started and stopped once.
 /// </summary>
 internal sealed partial class ReplicaRecovery(
     NodeId self,
@@ -28,14 +28,14 @@ internal sealed partial class ReplicaRecovery(
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The shortest time between two withdrawals of a leader. Otherwise leadership would circle without end when every disk is full.
+    /// The minimum interval between a leader's withdrawals. Otherwise leadership would rotate endlessly when every disk is full.
     /// </summary>
     private static readonly TimeSpan WithdrawalInterval = TimeSpan.FromSeconds(10);
 
-    /// <summary>The longest pause before a postponed repair begins again, from its first record on.</summary>
+    /// <summary>The maximum backoff before a postponed repair restarts from its first record.</summary>
     private static readonly TimeSpan PostponedMax = TimeSpan.FromMinutes(5);
 
-    /// <summary>A replica without a failure for this long works again.</summary>
+    /// <summary>How long a replica must run without a failure to count as recovered.</summary>
     private static readonly TimeSpan Recovered = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
@@ -86,7 +86,7 @@ internal sealed partial class ReplicaRecovery(
             LogOnlyReplicaDamaged(partition.TopicPartition, reason.Message);
     }
 
-    /// <summary>Runs until <see cref="Stop"/>.</summary>
+    /// <summary>Withdraws failed replicas from the ISR and retries missing logs, until <see cref="Stop"/> is called.</summary>
     /// <param name="recovered">Called after a log was created that could not be created before.</param>
     public async Task RunAsync(PartitionTable partitions, Action recovered)
     {
@@ -111,8 +111,8 @@ internal sealed partial class ReplicaRecovery(
     }
 
     /// <summary>
-    /// Repairs damaged replicas, one after the other, until <see cref="Stop"/>. Runs beside <see cref="RunAsync"/>, because a repair may
-    /// wait long for a leader, and other replicas must give up their places meanwhile. This loop also drives refetches.
+    /// Repairs corrupt replicas one at a time and drives refetches, until <see cref="Stop"/> is called. It is separate from
+    /// <see cref="RunAsync"/>, because other replicas must be able to withdraw while a repair waits for a leader.
     /// </summary>
     public async Task RepairAsync(PartitionTable partitions)
     {
@@ -148,7 +148,9 @@ internal sealed partial class ReplicaRecovery(
         repair.Dispose();
     }
 
-    /// <summary>Keeps a replica that has failed again meanwhile, and another replica of the same partition.</summary>
+    /// <summary>
+    /// Removes a replica from the failed set, unless it requires repair again or the entry belongs to a newer instance of the partition.
+    /// </summary>
     private void Remove(Partition partition)
     {
         lock (_lock)
@@ -159,7 +161,7 @@ internal sealed partial class ReplicaRecovery(
         }
     }
 
-    /// <summary>True for a damaged replica that has given up its place and follows another one.</summary>
+    /// <summary>Returns whether a corrupt replica can be repaired now: it has left the ISR and follows another broker.</summary>
     private bool MayRepair(Partition partition) =>
         partition is { Faults.Damage: not null, IsClosed: false, IsOffline: false, Log.IsFailed: false }
         && partition.Leadership is var leadership
@@ -200,7 +202,8 @@ internal sealed partial class ReplicaRecovery(
     }
 
     /// <summary>
-    /// The damaged log stays beside its copy until the replica is back in the ISR. On a full disk all other partitions would suffer.
+    /// Selects a directory with space for a full copy of the log; returns false if there is none. The corrupt log is retained until the
+    /// replica rejoins the ISR, and a full disk would harm all other partitions.
     /// </summary>
     private static bool TryChooseDirectoryForCopy(Partition partition, PartitionTable partitions)
     {
@@ -245,7 +248,7 @@ internal sealed partial class ReplicaRecovery(
         var leadership = partition.Leadership;
         if (leadership.InSyncReplicas.Contains(self))
         {
-            // A follower that keeps its place holds up every producer with acks=all.
+            // A failed follower that remains in the ISR blocks every producer with acks=all.
             var interval = leadership.Leader == self ? WithdrawalInterval : CheckInterval;
             Withdraw(KeyOf(partition), leadership.InSyncReplicas.Length, isInSync: true, interval);
             return false;

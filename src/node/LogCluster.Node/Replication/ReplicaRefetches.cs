@@ -161,7 +161,7 @@ internal sealed partial class ReplicaRefetches(NodeId self, TimeProvider time, I
         /// <summary>Estimates the size of the replacement from that of the old log.</summary>
         public long ExpectedBytes { get; } = partition.Log.SizeBytes;
 
-        /// <summary>Null in the state Waiting.</summary>
+        /// <summary>The replacement being fetched and its directory; null in the Waiting state.</summary>
         public (Partition Replacement, LogDirectory Directory)? Fetching { get; set; }
 
         /// <summary>The earliest time of the next attempt, on the monotonic clock.</summary>

@@ -10,7 +10,9 @@ namespace LogCluster.Node.Replication;
 internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers brokers, FetcherSettings settings, PeerClient client)
     : IDisposable
 {
-    /// <summary>Has topic ids, sessions, broker epochs and diverging epochs. Kafka's brokers use it since 4.1.</summary>
+    /// <summary>
+    /// The Fetch version, which supports topic ids, sessions, broker epochs and diverging epochs. Kafka brokers use it since 4.1.
+    /// </summary>
     private const short FetchVersion = 18;
 
     private const short ListOffsetsVersion = 9;
@@ -89,7 +91,7 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         };
 
     /// <summary>
-    /// The first and the last offset of the leader's log; null when that broker no longer leads. Throws <see cref="IOException"/>.
+    /// Returns the leader's log start and end offsets; null if that broker is no longer the leader. Throws <see cref="IOException"/>.
     /// </summary>
     public async Task<(long StartOffset, long EndOffset)?> FindBoundsAsync(TopicPartition partition, LeaderEpoch epoch)
     {
@@ -118,7 +120,7 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
             : throw new IOException($"broker {source} is no longer the leader");
     }
 
-    /// <summary>One of the offsets of <see cref="OffsetQuery"/>; null when that broker no longer leads.</summary>
+    /// <summary>Looks up an <see cref="OffsetQuery"/> at the leader; null if that broker is no longer the leader.</summary>
     public async Task<long?> FindAsync(TopicPartition partition, LeaderEpoch epoch, long query)
     {
         var request = new ListOffsetsRequest
@@ -172,7 +174,7 @@ internal sealed record FetcherSettings(
     TimeSpan Timeout
 )
 {
-    /// <summary>An empty replica of a tiered log copies only what the bucket lacks (KIP-1023).</summary>
+    /// <summary>Whether an empty replica of a tiered log skips the records that are already in the object store (KIP-1023).</summary>
     public bool SkipsCopied { get; init; }
 
     public static FetcherSettings From(NodeConfig config) =>

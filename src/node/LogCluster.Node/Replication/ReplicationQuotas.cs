@@ -39,7 +39,9 @@ public sealed class ReplicationQuotas
             RateOf(current, MoveRate)
         );
 
-    /// <summary>The configuration table lacks these keys, as Kafka's does: they have no value at the start.</summary>
+    /// <summary>
+    /// Reads a throttle in bytes per second. As in Kafka, these keys are dynamic only, so the configuration table lacks them.
+    /// </summary>
     private static long RateOf(NodeConfig config, string key) =>
         config.Chain(key) is [{ Value: { } text }, ..] && long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var rate)
             ? rate
@@ -47,8 +49,8 @@ public sealed class ReplicationQuotas
 }
 
 /// <summary>
-/// The limit in one direction. Like Kafka it measures the rate over the last samples. Replicas in the ISR are never slowed down, so the
-/// rate may exceed the limit. Thread-safe.
+/// One replication throttle. As in Kafka, it measures throughput over recent sample windows. In-sync replicas are never throttled, so
+/// throughput may exceed the limit. Thread-safe.
 /// </summary>
 /// <param name="samples"><c>replication.quota.window.num</c>, or its counterpart for moves.</param>
 /// <param name="sampleLength"><c>replication.quota.window.size.seconds</c>, or its counterpart for moves.</param>
@@ -60,7 +62,7 @@ public sealed class ReplicationQuota(TimeProvider time, int samples, TimeSpan sa
     private readonly SampledRate _rate = new(samples, (long)sampleLength.TotalMilliseconds);
     private long _limit = Unlimited;
 
-    /// <summary>Bytes per second.</summary>
+    /// <summary>The throughput limit in bytes per second.</summary>
     public long Limit
     {
         get => Volatile.Read(ref _limit);

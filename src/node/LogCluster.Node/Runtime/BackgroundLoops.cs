@@ -3,19 +3,22 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
-/// Watches the loops that run until the node stops. A loop that fails is reported and started again, after a pause that doubles with each
-/// failure. Thread-safe. After <see cref="Stop"/> no loop starts again.
+/// Supervises the node's background loops. A failed loop is reported and restarted with exponential backoff. Thread-safe. No loop restarts
+/// after <see cref="Stop"/>.
 /// </summary>
 public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : IDisposable
 {
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(10);
 
-    /// <summary>A loop that ran this long has recovered: its next pause is short again.</summary>
+    /// <summary>How long a loop must run before its backoff is reset.</summary>
     private static readonly TimeSpan Recovered = TimeSpan.FromMinutes(1);
 
     private readonly CancellationTokenSource _stop = new();
 
-    /// <summary>Completes when <paramref name="loop"/> has returned, or has failed after <see cref="Stop"/>. Never fails.</summary>
+    /// <summary>
+    /// Runs <paramref name="loop"/>, and restarts it after failures. Completes when it returns, or fails after <see cref="Stop"/>. Never
+    /// throws.
+    /// </summary>
     /// <param name="name">Names the loop in logs and metrics; one of a fixed set.</param>
     /// <param name="loop">Runs until its owner stops it. It is called again after a failure, so it must begin from any state.</param>
     public async Task RunAsync(string name, Func<Task> loop)
@@ -68,7 +71,7 @@ public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : 
 /// </summary>
 internal sealed class RetryTimer(TimeProvider time, TimeSpan max)
 {
-    /// <summary>The first pause: about the time in which a new leader learns that it is one.</summary>
+    /// <summary>The initial backoff: about the time that a new leader takes to learn of its election.</summary>
     private static readonly TimeSpan First = TimeSpan.FromMilliseconds(25);
 
     private long _since;

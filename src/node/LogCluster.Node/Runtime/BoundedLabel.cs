@@ -2,12 +2,14 @@ using System.Collections.Concurrent;
 
 namespace LogCluster.Node.Runtime;
 
-/// <summary>A label of metrics with a limited number of values. All further ones share a series. Thread-safe.</summary>
+/// <summary>A metric label with limited cardinality. Values beyond the limit share one series. Thread-safe.</summary>
 public sealed class BoundedLabel(string name, int valuesMax)
 {
     private readonly ConcurrentDictionary<string, bool> _known = new(StringComparer.Ordinal);
 
-    /// <summary>To count the values takes every lock of the dictionary, which is too slow for each of thousands of others.</summary>
+    /// <summary>
+    /// Caches whether the limit is reached. Counting takes every lock of the dictionary, which is too slow for thousands of further values.
+    /// </summary>
     private volatile bool _isFull = valuesMax == 0;
 
     public KeyValuePair<string, object?> Of(string value)

@@ -4,8 +4,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
-/// How long a request may wait after it has released its frame. A short wait is free. A longer one needs what the request holds from a
-/// budget, and is short while the budget is used up. Disposing releases the memory.
+/// The time that a request may wait after releasing its frame. A short wait is free. A longer wait reserves the request's memory from a
+/// budget, and is shortened if the budget is exhausted. Disposing releases the memory.
 /// </summary>
 public readonly record struct BudgetedWait(TimeSpan Time, MemoryBudget? Budget, long HeldBytes) : IDisposable
 {
@@ -15,12 +15,16 @@ public readonly record struct BudgetedWait(TimeSpan Time, MemoryBudget? Budget, 
     /// <summary>An estimate of the memory for a request without partitions.</summary>
     private const int RequestBytes = 2_048;
 
-    /// <summary>A client whose machine is gone closes nothing. Only a response shows that, and clients retry after an early one.</summary>
+    /// <summary>
+    /// The maximum wait. A dead client machine never closes its connection, and only sending a response detects that. Clients retry after
+    /// an early response.
+    /// </summary>
     private const int WaitMsMax = 10 * 60_000;
 
-    /// <param name="user">The memory counts in its share; null for the cluster itself.</param>
-    /// <param name="wantedMs">As the request says; a negative time means none.</param>
-    /// <param name="otherBytes">What the request holds beside its partitions.</param>
+    /// <summary>Determines how long a request may wait, and reserves memory for a long wait.</summary>
+    /// <param name="user">The principal whose budget share is charged; null for the cluster itself.</param>
+    /// <param name="wantedMs">The requested wait; a negative value means no wait.</param>
+    /// <param name="otherBytes">The memory that the request holds in addition to its partitions.</param>
     public static BudgetedWait Begin(
         MemoryBudget budget,
         Principal? user,

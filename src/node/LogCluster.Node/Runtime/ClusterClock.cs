@@ -13,7 +13,9 @@ namespace LogCluster.Node.Runtime;
 /// </summary>
 public sealed class ClusterClock(TimeProvider time)
 {
-    /// <summary>Clocks that differ by less agree. It is small for a retention period, and tolerates machines without NTP.</summary>
+    /// <summary>
+    /// The maximum skew at which two clocks agree. It is small relative to retention periods, and tolerates machines without NTP.
+    /// </summary>
     private const long SkewMsMax = 300_000;
 
     private volatile Estimate _estimate = new(time.WallClockMs() - time.MonotonicMs(), IsConfirmed: false);

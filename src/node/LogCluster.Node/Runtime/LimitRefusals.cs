@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Runtime;
 
-/// <summary>Logs and counts what the limits of tenants refuse. Many responses have no room for that reason. Thread-safe.</summary>
+/// <summary>Logs and counts rejections caused by tenant limits, because many responses have no field for the reason. Thread-safe.</summary>
 /// <param name="refusals">Null on a node that measures nothing.</param>
 public sealed partial class LimitRefusals(ILogger logger, Counter<long>? refusals)
 {
@@ -15,7 +15,7 @@ public sealed partial class LimitRefusals(ILogger logger, Counter<long>? refusal
         LogLimitReached(logger, limit.Refusal.Message!);
     }
 
-    /// <summary>The budget for groups has refused a request.</summary>
+    /// <summary>Logs that a request was rejected because its user's share of the group memory pool is exhausted.</summary>
     public void ReportGroupMemory(string groupId) => LogGroupMemoryShort(logger, Excerpt.Of(groupId));
 
     [LoggerMessage(

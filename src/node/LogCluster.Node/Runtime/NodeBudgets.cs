@@ -5,15 +5,15 @@ using LogCluster.Networking;
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
-/// The memory for frames that this node receives and sends. Clients, controllers and replication have budgets of their own, so clients that
-/// use up theirs do not stop the others. Sizes that the configuration leaves open follow the memory of the process.
+/// The memory pools of a node. Clients, controllers and replication have separate pools, so clients that exhaust theirs cannot block the
+/// others. Sizes that are not configured scale with the process memory.
 /// </summary>
 /// <param name="FromLeaders">For the records that this node fetches.</param>
 /// <param name="InterBroker">
-/// For those that others fetch here, and for their requests about transactions. Together with the former, two nodes could each wait until
-/// the other one reads.
+/// For records that followers fetch from this node, and for inter-broker transaction requests. If it shared a pool with <c>FromLeaders</c>,
+/// two nodes could deadlock, each waiting for the other to read.
 /// </param>
-/// <param name="Waiting">For what requests hold while they wait for long, and once more for the partitions of fetch sessions.</param>
+/// <param name="Waiting">For long-waiting requests. The partitions of fetch sessions may use the same amount again.</param>
 /// <param name="Queues">For loaded queues, their open records and their unpacked batches. When it runs low, they read less ahead.</param>
 /// <param name="Exchanges">For loaded exchanges, their changes and shipments. When it runs low, they take smaller steps.</param>
 public sealed record NodeBudgets(
@@ -31,57 +31,65 @@ public sealed record NodeBudgets(
     private const long RequestBytesMax = 512L << 20;
     private const long ResponseBytesMax = 256L << 20;
 
-    /// <summary>Metadata batches and parts of snapshots have a few megabytes each.</summary>
+    /// <summary>The maximum size of each controller pool. Metadata batches and snapshot chunks are a few megabytes each.</summary>
     private const long ControllerBytesMax = 128L << 20;
 
-    /// <summary>The largest message of AMQP, with its properties.</summary>
+    /// <summary>The maximum size of an AMQP message, including its properties.</summary>
     private const long MessageBytesMax = 17L << 20;
 
-    /// <summary>The most entries in all arrays of one request. A request with so many fills the default budget for requests.</summary>
+    /// <summary>
+    /// The maximum total number of array entries in one request. A request of that size fills the default request memory pool.
+    /// </summary>
     public int RequestEntriesMax { get; private init; }
 
-    /// <summary>For the keys of all running compactions. With less than it needs, a compaction takes several passes.</summary>
+    /// <summary>The memory limit for the keys of all running compactions. A compaction that requires more makes several passes.</summary>
     public long CompactionBytesMax { get; private init; }
 
-    /// <summary>For the messages of AMQP clients until their queues have them. When it is used up, publishers are blocked.</summary>
+    /// <summary>The pool for published AMQP messages until their queues store them. When it is exhausted, publishers are blocked.</summary>
     public required MemoryBudget AmqpPublishes { get; init; }
 
-    /// <summary>For AMQP 1.0 transfers until they are published. When it is exhausted, connections that send stop being read.</summary>
+    /// <summary>
+    /// The pool for AMQP 1.0 transfers until they are published. When it is exhausted, the node stops reading from sending connections.
+    /// </summary>
     public required MemoryBudget AmqpTransfers { get; init; }
 
-    /// <summary>For the batches in which those messages travel to durable queues. When it is used up, the queues take turns.</summary>
+    /// <summary>The pool for batches of AMQP messages sent to durable queues. When it is exhausted, the queues take turns.</summary>
     public required MemoryBudget AmqpBatches { get; init; }
 
     /// <summary>
-    /// For messages on their way to AMQP clients. When it is used up, they wait in their queues. Small frames also count as responses, of
-    /// which they so leave half to Kafka clients.
+    /// The pool for messages being delivered to AMQP clients. When it is exhausted, messages wait in their queues. Small frames also count
+    /// toward the response pool, so this pool is half its size, which leaves the rest to Kafka clients.
     /// </summary>
     public required MemoryBudget AmqpDeliveries { get; init; }
 
-    /// <summary>For the messages in temporary queues and in open transactions. When it runs low, these refuse messages.</summary>
+    /// <summary>The pool for messages in temporary queues and open transactions. When it runs low, they reject messages.</summary>
     public required MemoryBudget AmqpTemporary { get; init; }
 
-    /// <summary>For exchanges, queues, bindings, channels and consumers. When it is used up, clients get no more of them.</summary>
+    /// <summary>
+    /// The pool for exchanges, queues, bindings, channels and consumers. When it is exhausted, clients cannot create more.
+    /// </summary>
     public required MemoryBudget AmqpObjects { get; init; }
 
-    /// <summary>For what was downloaded from the bucket. When it is used up, readers of old records take turns.</summary>
+    /// <summary>The pool for downloads from tiered storage. When it is exhausted, readers of remote records take turns.</summary>
     public required MemoryBudget Downloads { get; init; }
 
-    /// <summary>For records on their way into a backup, or out of it. When it is used up, the transfers take turns.</summary>
+    /// <summary>The pool for records being backed up or restored. When it is exhausted, the transfers take turns.</summary>
     public required MemoryBudget Backup { get; init; }
 
-    /// <summary>For the schemas of the registry and their parsed forms. When it is used up, clients register no more.</summary>
+    /// <summary>The pool for registered schemas and their parsed forms. When it is exhausted, new registrations are rejected.</summary>
     public required MemoryBudget Schemas { get; init; }
 
-    /// <summary>For groups, their members and their offsets. When it is used up, clients get no new groups.</summary>
+    /// <summary>The pool for groups, their members and their offsets. When it is exhausted, new groups are rejected.</summary>
     public required MemoryBudget Groups { get; init; }
 
     /// <summary>
-    /// For requests that the gateways of other nodes forward. In the budget for clients, two gateways could each wait for the other.
+    /// The pool for requests that other nodes' gateways forward. If they used the client pool, two gateways could deadlock.
     /// </summary>
     public required MemoryBudget FromGateways { get; init; }
 
-    /// <summary>For the responses of other nodes, until this node's gateway has joined them. When it runs low, fetches get less.</summary>
+    /// <summary>
+    /// The pool for upstream responses until this node's gateway has merged them. When it runs low, fetches return less data.
+    /// </summary>
     public required MemoryBudget GatewayParts { get; init; }
 
     /// <summary>The memory of large queue messages. Its users charge the budgets above.</summary>
@@ -162,7 +170,10 @@ public sealed record NodeBudgets(
 
     public ConnectionLimits ControllerLimits(NodeConfig config) => LimitsOf(config, ControllerRequests, ControllerResponses);
 
-    /// <summary>Slow clients hold such memory for long, and the largest message of another user must not wait for them.</summary>
+    /// <summary>
+    /// Creates a message pool with an overdraft. Slow clients hold this memory for a long time, and must not block another user's largest
+    /// message.
+    /// </summary>
     private static MemoryBudget OfMessages(string name, long limitBytes) =>
         new(name, limitBytes) { OverdraftBytes = Math.Clamp(MessageBytesMax - (limitBytes / 8), 0, limitBytes / 2) };
 
@@ -177,7 +188,7 @@ public sealed record NodeBudgets(
 }
 
 /// <summary>
-/// What the operating system or container allows this process. Where the configuration asks for more, the node keeps to these limits.
+/// The resource limits that the operating system or container imposes on this process. They override larger configured values.
 /// </summary>
 /// <param name="OpenFilesMax">Files and sockets together.</param>
 public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
@@ -192,14 +203,17 @@ public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
     /// </summary>
     private const int ConnectionsShareMax = 4_096;
 
-    /// <summary>Logs and connections get half of the open files each, so neither can use up what the other needs.</summary>
+    /// <summary>
+    /// Caps the number of open log files. Logs and connections each get half of the file descriptors, so neither can starve the other.
+    /// </summary>
     public int LogFilesMax(int configured) => (int)Math.Min(Half, configured);
 
-    /// <summary>What the three shares below leave to clients.</summary>
+    /// <summary>Caps the number of client connections, after reserving three times <c>ConnectionsShare</c>.</summary>
     public int ConnectionsMax(int configured) => (int)Math.Min(Half - (3L * ConnectionsShare), configured);
 
     /// <summary>
-    /// The connections that a broker reserves for other nodes. A controller has one share for anybody, and one for nodes.
+    /// The number of connections that a broker reserves for other nodes. A controller has two such shares: one for any peer and one for
+    /// nodes.
     /// </summary>
     public int ConnectionsShare => (int)Math.Min(Half / 8, ConnectionsShareMax);
 

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
-/// Logs and counts failures that a unit of the node did not expect. The unit that reports a failure recovers or retires; the rest of the
-/// node continues (decision 0012). A failure that repeats is logged once a minute, with a count. Thread-safe.
+/// Logs and counts unexpected failures. The reporting unit recovers or is disabled, and the rest of the node continues (decision 0012). A
+/// repeated failure is logged once per minute, with a count. Thread-safe.
 /// </summary>
 /// <param name="observer">Sees every failure. In the simulator a failure without a cause is a defect.</param>
 public sealed partial class NodeFailures(
@@ -19,13 +19,16 @@ public sealed partial class NodeFailures(
 {
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromMinutes(1);
 
-    /// <summary>Different failures to remember. Beyond that number the node forgets them all, and logs the next failure of each.</summary>
+    /// <summary>
+    /// The maximum number of distinct failures tracked. Beyond it, the table is cleared, so each failure is logged again.
+    /// </summary>
     private const int RememberedMax = 1_000;
 
     private readonly Lock _lock = new();
     private readonly Dictionary<(FailureDomain Domain, string Unit, Type Kind), (long LoggedAt, int Unlogged)> _known = [];
 
-    /// <param name="unit">Which one of the domain: a partition, a loop, a client's address.</param>
+    /// <summary>Counts an unexpected failure, and logs it unless it was logged recently.</summary>
+    /// <param name="unit">The failed unit within the domain, such as a partition, a loop or a client address.</param>
     public void Report(FailureDomain domain, string unit, Exception reason)
     {
         Count(domain, unit, reason);
@@ -36,14 +39,16 @@ public sealed partial class NodeFailures(
             LogUnexpectedFailure(reason, domain, unit, unlogged);
     }
 
-    /// <summary>Reports a failure that has a line of its own in the log.</summary>
+    /// <summary>Counts a failure that the caller logs itself.</summary>
     public void Count(FailureDomain domain, string unit, Exception reason)
     {
         Add(1, domain, unit);
         observer?.Invoke(domain, unit, reason);
     }
 
-    /// <summary>Counts from 0. A counter that began with its first failure would have no rate that an alert could notice.</summary>
+    /// <summary>
+    /// Initializes a unit's failure counter to 0. Otherwise its first failure would show no rate increase for an alert to detect.
+    /// </summary>
     public void Expect(FailureDomain domain, string unit) => Add(0, domain, unit);
 
     private void Add(int count, FailureDomain domain, string unit) =>
@@ -81,7 +86,7 @@ public sealed partial class NodeFailures(
     private partial void LogUnexpectedFailure(Exception reason, FailureDomain domain, string unit, int count);
 }
 
-/// <summary>The units of a node that fail alone. Decision 0012 says what each failure costs and how the unit recovers.</summary>
+/// <summary>The units of a node that can fail independently. Decision 0012 describes the impact and recovery of each.</summary>
 public enum FailureDomain
 {
     /// <summary>A request, its response, or the connection that carries them.</summary>
@@ -90,7 +95,7 @@ public enum FailureDomain
     /// <summary>One replica on this node.</summary>
     Partition,
 
-    /// <summary>The groups of one partition of <c>__consumer_offsets</c>.</summary>
+    /// <summary>The coordinator of one partition of an internal topic, such as <c>__consumer_offsets</c>.</summary>
     Coordinator,
 
     /// <summary>The controller on this node: one command, or its whole state until it has read the metadata log again.</summary>

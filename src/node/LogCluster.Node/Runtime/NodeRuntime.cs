@@ -8,7 +8,7 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Node.Runtime;
 
 /// <summary>
-/// What every part of a node runs on: the seams to the world, memory, and the places where failures are reported and loops are watched.
+/// The shared environment of all node components: disk, network, time, randomness, memory pools, failure reporting and background loops.
 /// </summary>
 public sealed record NodeRuntime(
     IDisk Disk,
@@ -22,7 +22,7 @@ public sealed record NodeRuntime(
     NodeAuthentication Authentication
 )
 {
-    /// <summary>The version of the program, which other nodes and tools may ask for.</summary>
+    /// <summary>The software version that this node reports to other nodes and tools.</summary>
     public required string Version { get; init; }
 
     public required LimitRefusals Limits { get; init; }
@@ -30,19 +30,19 @@ public sealed record NodeRuntime(
     /// <summary>The time for decisions that delete records or offsets.</summary>
     public ClusterClock Clock { get; } = new(Time);
 
-    /// <summary>Opens connections to the listener between brokers.</summary>
+    /// <summary>Opens connections to the inter-broker listener.</summary>
     public IDialer ToBrokers => Authentication.ToBrokers.Over(Network);
 
-    /// <summary>The same, with the responses in this budget.</summary>
+    /// <summary>Returns an inter-broker dialer that charges responses to the given memory budget.</summary>
     public IDialer ToBrokersWithin(MemoryBudget budget) => Authentication.ToBrokers.Over(Network.WithReceiveBudget(budget));
 
     /// <summary>Opens connections to the first listener of the controllers.</summary>
     public IDialer ToControllers => Authentication.ToControllers.Over(Network.ForControllers());
 
-    /// <summary>Milliseconds since 1970.</summary>
+    /// <summary>The current wall-clock time in Unix milliseconds.</summary>
     public long WallClockMs => Time.WallClockMs();
 
-    /// <summary>A source of random numbers for one owner: no source is thread-safe.</summary>
+    /// <summary>Creates a random number generator for a single owner, because generators are not thread-safe.</summary>
     public Random OwnRandom() => new(Random.Next());
 
     /// <summary>Accepts connections whose requests <paramref name="processor"/> handles. The caller adds listeners, and stops it.</summary>

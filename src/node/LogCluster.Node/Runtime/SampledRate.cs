@@ -1,6 +1,8 @@
 namespace LogCluster.Node.Runtime;
 
-/// <summary>Measures a rate as Kafka does: over the last samples, and over one sample at least. For one thread at a time.</summary>
+/// <summary>
+/// Measures a rate over recent sample windows, as Kafka does. The measured period is at least one window. Not thread-safe.
+/// </summary>
 internal sealed class SampledRate(int samples, long sampleMs)
 {
     private readonly Queue<(long StartMs, long Amount)> _full = new();
@@ -22,7 +24,7 @@ internal sealed class SampledRate(int samples, long sampleMs)
         return _total == 0;
     }
 
-    /// <summary>The pause after which the rate is down to a limit for one second; zero if it is not above it.</summary>
+    /// <summary>Returns the milliseconds to pause until the rate falls to a per-second limit; zero if the limit is not exceeded.</summary>
     /// <param name="further">Counts as if it had been recorded.</param>
     public double ExcessMs(double limit, long monotonicMs, long further = 0)
     {

@@ -5,10 +5,10 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Node.Settings;
 
 /// <summary>
-/// Where a node keeps old segments (KIP-405): in a bucket of S3, or in a directory. One address says it, or the <c>rsm.config</c> keys of
-/// Aiven's plugin for Kafka, so that the file of a tiered broker works unchanged. Immutable.
+/// The location of tiered storage (KIP-405): an S3 bucket or a directory. It is configured by a URL, or by the <c>rsm.config</c> keys of
+/// Aiven's Kafka plugin, so that an existing broker configuration works unchanged. Immutable.
 /// </summary>
-/// <param name="KeyPrefix">Begins the key of each object.</param>
+/// <param name="KeyPrefix">The prefix of every object key.</param>
 public sealed record BucketSettings(S3Address? S3, string? Directory, string KeyPrefix)
 {
     public const string UrlKey = "logcluster.remote.log.storage.url";
@@ -36,22 +36,22 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
 
     private static readonly string[] UsedTopicKeys = ["num.partitions", "replication.factor", "min.isr"];
 
-    /// <summary>The size in which the plugin downloads our objects. Only their manifests have it.</summary>
+    /// <summary>The chunk size in bytes in which Aiven's plugin downloads LogCluster objects. It is used only in their manifests.</summary>
     public int PlugInChunkSize { get; private init; }
 
-    /// <summary>The partitions of a new <c>__remote_log_metadata</c>.</summary>
+    /// <summary>The partition count of a new <c>__remote_log_metadata</c> topic.</summary>
     public int MetadataPartitionCount { get; private init; }
 
-    /// <summary>Its replicas; null for as many as <c>__consumer_offsets</c> gets.</summary>
+    /// <summary>The replication factor of <c>__remote_log_metadata</c>; null to use that of <c>__consumer_offsets</c>.</summary>
     public int? MetadataReplicationFactor { get; private init; }
 
-    /// <summary>Its <c>min.insync.replicas</c>.</summary>
+    /// <summary>The <c>min.insync.replicas</c> of <c>__remote_log_metadata</c>.</summary>
     public int MetadataMinInSync { get; private init; }
 
-    /// <summary>True if the node has a bucket that it can read and write.</summary>
+    /// <summary>Returns whether tiered storage is enabled with a configuration that this node supports.</summary>
     public static bool IsServed(NodeConfig config) => config.RemoteLogStorageSystemEnable && ObstacleOf(config) is null;
 
-    /// <summary>True for a key of the plugins that has an effect on this node.</summary>
+    /// <summary>Returns whether a tiered storage plugin setting has an effect on this node.</summary>
     public static bool Uses(NodeConfig config, string key) =>
         (UsedKeys.Any(used => key == PlugInPrefix + used) || UsedTopicKeys.Any(used => key == TopicPrefix + used)) && IsServed(config);
 
@@ -77,7 +77,10 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
             : "rsm.config.storage.backend.class is neither S3Storage nor FileSystemStorage";
     }
 
-    /// <summary>Null unless <see cref="IsServed"/>. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Parses the tiered storage settings; null unless <see cref="IsServed"/>. Throws <see cref="BrokerConfigurationException"/> if they
+    /// are invalid.
+    /// </summary>
     public static BucketSettings? From(NodeConfig config, string baseDirectory)
     {
         if (!IsServed(config))

@@ -31,7 +31,10 @@ public static class CordonedDirectories
             : null;
     }
 
-    /// <summary>The directories as in <c>log.dirs</c>. Ignores other names: a controller accepts any value for another node.</summary>
+    /// <summary>
+    /// Returns the cordoned directories, spelled as in <c>log.dirs</c>. Unknown names are ignored, because a controller accepts any value
+    /// for another node.
+    /// </summary>
     public static IEnumerable<string> Of(NodeConfig config)
     {
         var named = Trimmed(config.CordonedLogDirs).ToList();

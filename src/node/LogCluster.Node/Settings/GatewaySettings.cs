@@ -4,12 +4,14 @@ using LogCluster.Networking;
 
 namespace LogCluster.Node.Settings;
 
-/// <summary>How a broker serves clients behind one address. Immutable.</summary>
-/// <param name="Listeners">Those that present the cluster as one broker.</param>
+/// <summary>The gateway and PROXY protocol settings for running behind a load balancer. Immutable.</summary>
+/// <param name="Listeners">The listeners that present the cluster as one broker.</param>
 /// <param name="Balancers">Null without the PROXY protocol.</param>
 public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers? Balancers)
 {
-    /// <summary>The id of that one broker. Java's clients number their connections to coordinators down from the largest int32.</summary>
+    /// <summary>
+    /// The broker id that a gateway presents. Java clients number their coordinator connections downward from the largest int32.
+    /// </summary>
     public const int BrokerId = 1_000_000_000;
 
     private const string ListenersKey = "logcluster.gateway.listeners";
@@ -23,7 +25,7 @@ public sealed record GatewaySettings(IReadOnlyList<string> Listeners, Balancers?
     /// <summary>Parses the networks of the trusted load balancers. Throws <see cref="BrokerConfigurationException"/>.</summary>
     public static IReadOnlyList<IPNetwork> ProxySourcesOf(NodeConfig config) => [.. config.ProxyProtocolSources.Select(NetworkOf)];
 
-    /// <summary>Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>Parses the gateway settings. Throws <see cref="BrokerConfigurationException"/> if they are invalid.</summary>
     internal static GatewaySettings From(NodeConfig config, NodeSettings node)
     {
         var gateways = NamesOf(ListenersKey, config.GatewayListeners, node);

@@ -18,7 +18,7 @@ public sealed class IdleSettings(ILogger logger)
             .. config.Given.Select(given => given.Key),
         ]);
 
-    /// <summary>Names only the keys whose dynamic value is new since the last call.</summary>
+    /// <summary>Logs the ineffective dynamic settings that have changed since the last call.</summary>
     public void LogDynamic(NodeConfig config)
     {
         var changed = config.Dynamic.Except(_dynamic).Select(pair => pair.Key).Distinct(StringComparer.Ordinal);
@@ -26,7 +26,10 @@ public sealed class IdleSettings(ILogger logger)
         _dynamic = [.. config.Dynamic];
     }
 
-    /// <summary>A mistyped prefix would silently leave its listener less protected.</summary>
+    /// <summary>
+    /// Returns the listener-prefixed keys that match no listener or have no effect. A mistyped prefix would silently weaken a listener's
+    /// security.
+    /// </summary>
     private static IEnumerable<string> OfNoListener(NodeConfig config) =>
         config.OfListeners.Keys.Where(key =>
             ForeignKeys.FindSecurityKey(key) is not { HasEffect: true } known

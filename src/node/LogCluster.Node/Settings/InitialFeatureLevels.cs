@@ -6,14 +6,16 @@ using LogCluster.Rules;
 namespace LogCluster.Node.Settings;
 
 /// <summary>
-/// The feature levels of a new cluster, from the options <c>--release-version</c> and <c>--feature</c> of a format (KIP-1022).
+/// Determines a new cluster's feature levels from the format options <c>--release-version</c> and <c>--feature</c> (KIP-1022).
 /// </summary>
 public static class InitialFeatureLevels
 {
-    /// <summary>The levels above 0. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Returns the features whose initial level is above 0. Throws <see cref="BrokerConfigurationException"/> for an invalid option.
+    /// </summary>
     /// <param name="release">Such as 4.3, 4.3.1 or 4.3-IV0; null when not given.</param>
     /// <param name="features">NAME=LEVEL each.</param>
-    /// <param name="kraftVersion">The level that follows from the way in which the voters are named.</param>
+    /// <param name="kraftVersion">The kraft.version that the configuration implies: 0 for static voters, 1 for dynamic voters.</param>
     public static IReadOnlyList<(string Name, short Level)> Of(string? release, IEnumerable<string> features, short kraftVersion)
     {
         var ofRelease = (release is null ? MetadataVersions.Newest : MetadataVersions.Find(release))

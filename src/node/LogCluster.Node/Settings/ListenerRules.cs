@@ -3,7 +3,7 @@ using LogCluster.Security.Settings;
 
 namespace LogCluster.Node.Settings;
 
-/// <summary>Checks that the roles, the listeners and the controllers of a node fit together, by Kafka's rules.</summary>
+/// <summary>Validates a node's roles, listeners and controller settings against each other, by Kafka's rules.</summary>
 internal static class ListenerRules
 {
     private const string MapKey = "listener.security.protocol.map";
@@ -32,7 +32,7 @@ internal static class ListenerRules
         return protocols;
     }
 
-    /// <summary>Checks that the listeners fit together; null if they do, otherwise one plain sentence.</summary>
+    /// <summary>Validates the listener configuration. Returns the first error message, or null if it is valid.</summary>
     public static string? FaultOf(NodeSettings node, NodeConfig config) =>
         OfProtocols(node, config)
             .Concat(OfRoles(node))
@@ -66,7 +66,10 @@ internal static class ListenerRules
             yield return $"early.start.listeners lists {name}, which is not among the listeners.";
     }
 
-    /// <summary>Kafka ignores a misspelled prefix, and then lets in clients without a certificate.</summary>
+    /// <summary>
+    /// Rejects <c>ssl.client.auth</c> with a misspelled listener prefix. Kafka ignores such a key, and then accepts clients without a
+    /// certificate.
+    /// </summary>
     private static IEnumerable<string> OfClientAuth(NodeSettings node, NodeConfig config)
     {
         var own = node.AllListeners.Select(listener => listener.Name.ToLowerInvariant()).ToList();
@@ -142,7 +145,7 @@ internal static class ListenerRules
             yield return $"controller.quorum.voters lists node {twice.Key} more than once.";
     }
 
-    /// <summary>Two listeners may share a port only if one has an IPv4 address and the other an IPv6 address (KIP-797).</summary>
+    /// <summary>Reports port conflicts. Two listeners may share a port only if one uses IPv4 and the other IPv6 (KIP-797).</summary>
     private static IEnumerable<string> OfPorts(NodeSettings node) =>
         from listener in node.AllListeners
         where listener.Address.Port != 0

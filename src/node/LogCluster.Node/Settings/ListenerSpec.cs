@@ -7,10 +7,7 @@ namespace LogCluster.Node.Settings;
 /// <summary>An entry of <c>listeners</c> or <c>advertised.listeners</c>: NAME://host:port.</summary>
 public sealed record ListenerSpec(string Name, PeerAddress Address)
 {
-    /// <summary>
-    /// True if the listener has a host that a client could connect to. False for all addresses: a node can listen on them, but no client
-    /// can connect to them.
-    /// </summary>
+    /// <summary>Whether the listener specifies a host that clients can connect to. False for an empty host or a wildcard address.</summary>
     public bool NamesHost => Address.Host.Length > 0 && !IsOnAnyAddress;
 
     /// <summary>True for 0.0.0.0 and for [::].</summary>

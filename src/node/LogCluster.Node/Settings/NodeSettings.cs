@@ -7,7 +7,7 @@ using LogCluster.Security.Settings;
 
 namespace LogCluster.Node.Settings;
 
-/// <summary>The configuration of roles, directories and listeners, checked. Immutable.</summary>
+/// <summary>A node's validated roles, directories and listeners. Immutable.</summary>
 /// <param name="LogDirectories">Absolute paths; the first directory has the metadata log.</param>
 /// <param name="Listeners">For clients and other brokers; none on a node that is only a controller.</param>
 /// <param name="ControllerListeners">For other controllers and for brokers.</param>
@@ -40,15 +40,15 @@ public sealed record NodeSettings(
 
     public GatewaySettings Gateway { get; private init; } = GatewaySettings.None;
 
-    /// <summary><c>logcluster.journal.bytes.max</c></summary>
+    /// <summary>The journal size limit in bytes (<c>logcluster.journal.bytes.max</c>).</summary>
     public long JournalBytesMax { get; private init; }
 
-    /// <summary>Where old segments go; null on a node that serves no tiered log.</summary>
+    /// <summary>The tiered storage location; null if this node does not serve tiered logs.</summary>
     public BucketSettings? Bucket { get; private init; }
 
     public int RecoveryThreads { get; private init; }
 
-    /// <summary>Relative paths in the configuration are below it.</summary>
+    /// <summary>The directory against which relative paths in the configuration are resolved.</summary>
     public string BaseDirectory { get; private init; } = "/";
 
     /// <summary>
@@ -62,10 +62,10 @@ public sealed record NodeSettings(
     /// <inheritdoc cref="NodeConfig.PortForwarders"/>
     public IReadOnlyList<string> PortForwarders { get; private init; } = [];
 
-    /// <summary><c>listener.security.protocol.map</c></summary>
+    /// <summary>The security protocol of each listener (<c>listener.security.protocol.map</c>).</summary>
     public required IReadOnlyDictionary<string, SecurityProtocol> Protocols { get; init; }
 
-    /// <summary>A listener in use lacks an entry only where Kafka implies PLAINTEXT.</summary>
+    /// <summary>Returns a listener's security protocol. A listener in use lacks a map entry only where Kafka implies PLAINTEXT.</summary>
     public SecurityProtocol ProtocolOf(string listener) => Protocols.GetValueOrDefault(listener, SecurityProtocol.Plaintext);
 
     public IEnumerable<ListenerSpec> AllListeners => Listeners.Concat(ControllerListeners);
@@ -87,8 +87,7 @@ public sealed record NodeSettings(
         ];
 
     /// <summary>
-    /// True if other nodes can be told a host for each controller listener. False if a controller listener accepts any address and no
-    /// advertised listener names one.
+    /// Whether every controller listener has a host to advertise. False if one binds a wildcard address and has no advertised host.
     /// </summary>
     public bool NamesControllerHosts => ControllerListeners.All(listener => Configured(listener).NamesHost);
 
@@ -96,17 +95,17 @@ public sealed record NodeSettings(
     public bool MakesItsOwnCluster =>
         Quorum.IsAlone || (IsBroker && IsController && (Quorum.StaticVoters is [var only] ? only.Id == Self : IsItsOwnBootstrapServer));
 
-    /// <summary>True if a blank node can ask the controllers for its cluster.</summary>
+    /// <summary>Whether an unformatted node can discover its cluster from the bootstrap controllers.</summary>
     public bool DiscoversItsCluster => Quorum is { StaticVoters: [], BootstrapServers: not [] } && !IsItsOwnBootstrapServer;
 
     /// <summary>
-    /// True if a blank node may create a cluster with the others. All others of the cluster must then become voters by themselves.
+    /// Whether an unformatted node may create a cluster with its peers. The other controllers must then join the voter set automatically.
     /// </summary>
     public bool MayCreateCluster => IsController && Quorum.JoinsByItself;
 
     /// <summary>
-    /// True if the controllers are to be found only here, as in Kafka's own server.properties. It must be a loopback address: by any other,
-    /// this node may have created a cluster whose other controllers still have its metadata.
+    /// Whether this node is its own sole bootstrap server, as in Kafka's default server.properties. Only a loopback address counts. With
+    /// any other address, this node may have created a cluster whose other controllers still have its metadata.
     /// </summary>
     public bool IsItsOwnBootstrapServer =>
         Quorum is { StaticVoters: [], BootstrapServers: [var server] }
@@ -126,8 +125,8 @@ public sealed record NodeSettings(
         Advertised.FirstOrDefault(advertised => advertised.Name == listener.Name) ?? listener;
 
     /// <summary>
-    /// Returns the address that others are told for a listener. Without a host it is the name of the machine, as in Kafka, unless
-    /// <c>controller.quorum.voters</c> knows better.
+    /// Returns a listener's advertised address. A missing host defaults to this controller's host in <c>controller.quorum.voters</c>, then
+    /// to the machine name, as in Kafka. A standalone node uses localhost.
     /// </summary>
     private ListenerSpec AdvertisedOf(ListenerSpec listener)
     {
@@ -147,14 +146,15 @@ public sealed record NodeSettings(
         : HostName.Value;
 
     /// <summary>
-    /// Adds the default that depends on these settings: on a developer's machine no other member of a group is on its way.
+    /// Disables the initial rebalance delay by default for a standalone node on loopback. On a developer's machine, no other group member
+    /// is about to join.
     /// </summary>
     public NodeConfig WithOwnDefaults(NodeConfig config) =>
         MakesItsOwnCluster && Listeners.All(own => ListenerSpec.IsLoopback(own.Address.Host))
             ? config.WithDefault("group.initial.rebalance.delay.ms", "0", "default of a standalone node on loopback")
             : config;
 
-    /// <summary>The one spelling of a directory by which the node compares it with others.</summary>
+    /// <summary>Returns the normalized absolute path by which directories are compared.</summary>
     public static string FullPathOf(string directory, string baseDirectory) =>
         Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
 
@@ -229,7 +229,9 @@ public sealed record NodeSettings(
     private static IReadOnlyList<ListenerSpec> Parse(NodeConfig config, string key) =>
         ListenerSpec.TryParseList(key, config.List(key), out var fault) ?? throw new BrokerConfigurationException(fault!);
 
-    /// <summary>A setting that should protect the cluster must not be ignored: its operator relies on it.</summary>
+    /// <summary>
+    /// Rejects unsupported policy and quota plugins instead of ignoring them, because the operator relies on their protection.
+    /// </summary>
     private static void CheckProtection(NodeConfig config)
     {
         foreach (var (key, promise) in Protections)

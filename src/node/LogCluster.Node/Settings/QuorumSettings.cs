@@ -7,7 +7,7 @@ using LogCluster.Replication.Voters;
 
 namespace LogCluster.Node.Settings;
 
-/// <summary>This node's part in the metadata quorum, from Kafka's <c>controller.*</c> keys, checked. Immutable.</summary>
+/// <summary>The validated controller quorum settings, from Kafka's <c>controller.*</c> keys. Immutable.</summary>
 /// <param name="ListenerNames">The listeners of controllers. Brokers and other controllers connect to the first.</param>
 /// <param name="StaticVoters"><c>controller.quorum.voters</c>; empty if the log names the voters.</param>
 /// <param name="BootstrapServers"><c>controller.quorum.bootstrap.servers</c>: nodes that may know the leader.</param>
@@ -23,7 +23,7 @@ public sealed record QuorumSettings(
 
     public int FetchBytesMax { get; init; } = 1024 * 1024;
 
-    /// <summary><c>controller.quorum.auto.join.enable</c>: a controller that is no voter asks to become one.</summary>
+    /// <summary>Whether a controller that is not a voter requests to become one (<c>controller.quorum.auto.join.enable</c>).</summary>
     public bool JoinsByItself { get; init; }
 
     /// <summary>

@@ -19,20 +19,19 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
 {
     private const short WriteTxnMarkersVersion = 2;
 
-    /// <summary>The first pause before a retry: about the time in which a new leader learns that it is one.</summary>
+    /// <summary>The initial retry backoff: about the time that a new leader takes to learn of its election.</summary>
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(25);
 
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The transactions whose markers are on their way. A coordinator that has read its log again asks for the same markers, but they must
-    /// not be sent twice: with older clients the second one could end the next transaction.
+    /// The transactions whose markers are in flight. A reloaded coordinator requests the same markers again, but they must not be sent
+    /// twice: with older clients, the duplicate could end the next transaction.
     /// </summary>
     private readonly ConcurrentDictionary<(int Shard, int CoordinatorEpoch, long DecisionEndOffset), bool> _sending = new();
 
     /// <summary>
-    /// Begins to send the markers of a transaction. Never fails. A new coordinator sends the markers again, so it does not matter if this
-    /// node ends first.
+    /// Starts sending a transaction's markers in the background. Never throws. If this node stops first, the next coordinator resends them.
     /// </summary>
     public void Send(PendingMarkers pending, TransactionCoordinator coordinator) =>
         SendOnceAsync(pending, coordinator).OnFailure(failure => failures.Report(FailureDomain.Coordinator, "of transactions", failure));

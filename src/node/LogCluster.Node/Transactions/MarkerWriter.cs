@@ -14,7 +14,7 @@ public sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator gro
 {
     private static readonly TimeSpan ReplicationTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Completes when the marker is committed in the partition, or with an error. Appends before its first wait.</summary>
+    /// <summary>Appends a marker, and completes when it is committed or has failed. The append happens before the first wait.</summary>
     public async Task<ErrorCode> WriteAsync(TransactionMarker marker, TopicPartition target)
     {
         if (target.Topic == SystemTopic.Offsets.Name)
@@ -28,7 +28,9 @@ public sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator gro
             : appended.Error;
     }
 
-    /// <summary>Other coordinators only know errors of partitions, and retry these.</summary>
+    /// <summary>
+    /// Writes a marker through the group coordinator. Coordinator errors become partition errors, which transaction coordinators retry.
+    /// </summary>
     private async Task<ErrorCode> EndGroupOffsetsAsync(TransactionMarker marker, int partition) =>
         await groups.EndTransactionAsync(partition, marker) switch
         {

@@ -17,7 +17,7 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
     /// <summary>How long a request waits for the end of the producer's previous transaction.</summary>
     private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>The markers of a transaction need a millisecond or two.</summary>
+    /// <summary>The initial retry backoff. Writing a transaction's markers takes one or two milliseconds.</summary>
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(1);
 
     private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(50);

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Transactions;
 
-/// <summary>What a transaction coordinator logs.</summary>
+/// <summary>The log messages of the transaction coordinator.</summary>
 public static partial class TransactionEvents
 {
     [LoggerMessage(
