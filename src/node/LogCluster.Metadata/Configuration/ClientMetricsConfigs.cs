@@ -13,7 +13,7 @@ public static partial class ClientMetricsConfigs
     public const int IntervalMsMin = 100;
     public const int IntervalMsMax = 3_600_000;
 
-    /// <summary>The time to check a pattern can grow with the square of its length: 8,000 alternatives take a second.</summary>
+    /// <summary>The maximum pattern length. Validation time can grow quadratically: 8,000 alternatives take a second.</summary>
     private const int PatternLengthMax = 1_000;
 
     private static readonly string[] MatchKeys =
@@ -35,7 +35,7 @@ public static partial class ClientMetricsConfigs
 
     public static ConfigDefinition? Find(string name) => All.FirstOrDefault(definition => definition.Name == name);
 
-    /// <summary>Checks a subscription to client metrics. Null when the values are valid; otherwise an error in Kafka's words.</summary>
+    /// <summary>Validates a client metrics subscription. Returns null if it is valid, or Kafka's error code and message.</summary>
     public static (ErrorCode Code, string Message)? Validate(string subscription, IEnumerable<KeyValuePair<string, string>> values)
     {
         if (subscription.Length == 0)

@@ -31,19 +31,22 @@ public sealed record ConfigDefinition(
 
     public bool IsSensitive => Type == ConfigType.Password || IsOfUnknownMeaning;
 
-    /// <summary>A client set this key, but the table does not know it.</summary>
+    /// <summary>
+    /// Whether a client set this key although the configuration table does not define it. Such a key is treated as sensitive.
+    /// </summary>
     public bool IsOfUnknownMeaning { get; init; }
 
-    /// <summary>
-    /// Checks a value of this key. Null when the value is valid; otherwise one sentence that names the key, in Kafka's words.
-    /// </summary>
+    /// <summary>Validates a value of this key. Returns null if it is valid, or a Kafka-style error message that names the key.</summary>
     public string? Validate(string value)
     {
         var fault = FaultOf(value, out var shown);
         return fault is null ? null : $"Invalid value {Excerpt.Of(WithoutSecrets(shown)!)} for configuration {Name}: {fault}";
     }
 
-    /// <summary>A value of this key as it may be shown. Only the keys of brokers have URLs, and tools write other values back.</summary>
+    /// <summary>
+    /// Redacts passwords, and credentials in URLs, for display. Only broker keys contain URLs; other values stay intact because tools write
+    /// them back.
+    /// </summary>
     public string? WithoutSecrets(string? value) =>
         IsSensitive && value is not null ? Secrets.Hidden
         : Scope == ConfigScope.Broker ? Secrets.HideInUrl(value)
@@ -98,7 +101,7 @@ public sealed record ConfigDefinition(
         value.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 }
 
-/// <summary>What a configuration key belongs to.</summary>
+/// <summary>The kind of resource to which a configuration key applies.</summary>
 public enum ConfigScope
 {
     Broker,
@@ -107,7 +110,7 @@ public enum ConfigScope
     ClientMetrics,
 }
 
-/// <summary>The type of a configuration value, with the numbers of DescribeConfigs (KIP-569).</summary>
+/// <summary>The type of a configuration value. The numeric values are those of DescribeConfigs (KIP-569).</summary>
 public enum ConfigType : sbyte
 {
     Unknown = 0,

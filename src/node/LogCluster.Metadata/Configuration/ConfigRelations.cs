@@ -1,15 +1,17 @@
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
-/// Kafka's checks across the values of a node, other than those of roles and listeners. They include keys without effect here: a file that
-/// starts a node must also start Kafka, or there is no way back.
+/// Applies Kafka's cross-setting validation to a node's configuration, except for roles and listeners. It includes keys that have no effect
+/// here, because a rollback requires that the same file also starts Kafka.
 /// </summary>
 public static class ConfigRelations
 {
     private const long DedupeBytesPerThreadMin = 1 << 20;
     private const int CodecIdMax = 4;
 
-    /// <summary>Kafka accepts 0 for these, but a node would then use a whole core and never become ready.</summary>
+    /// <summary>
+    /// The intervals and timeouts that must be positive. Kafka accepts 0, but a node would then saturate a core and never become ready.
+    /// </summary>
     private static readonly string[] Timers =
     [
         "broker.heartbeat.interval.ms",
@@ -36,7 +38,7 @@ public static class ConfigRelations
 
     private static readonly string[] GroupKinds = ["consumer", "share", "streams"];
 
-    /// <summary>The value of the first key must not exceed that of the second.</summary>
+    /// <summary>Pairs of keys in which the first value must not exceed the second.</summary>
     private static readonly (string Lower, string Upper)[] Orders =
     [
         ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
@@ -55,7 +57,7 @@ public static class ConfigRelations
             new[] { ($"group.{kind}.min.{name}", $"group.{kind}.{name}"), ($"group.{kind}.{name}", $"group.{kind}.max.{name}") }
         );
 
-    /// <summary>Checks the keys that depend on each other. Null if the values fit together; otherwise one plain sentence.</summary>
+    /// <summary>Validates settings that depend on each other. Returns the first error message, or null if they are consistent.</summary>
     public static string? FaultOf(NodeConfig config) => Faults(config).FirstOrDefault();
 
     private static IEnumerable<string> Faults(NodeConfig config)
@@ -103,7 +105,9 @@ public static class ConfigRelations
             yield return $"{Shown(key)} must be the number of a codec, from 0 to {CodecIdMax}.";
     }
 
-    /// <summary>Kafka also takes the class names of its own assignors.</summary>
+    /// <summary>
+    /// Returns whether an assignor is supported. As in Kafka, the class names of its built-in assignors are also accepted.
+    /// </summary>
     private static bool IsAmong(string[] assignors, string name) =>
         assignors.Contains(name, StringComparer.Ordinal)
         || name.StartsWith("org.apache.kafka.coordinator.group.", StringComparison.Ordinal);

@@ -1,13 +1,13 @@
 namespace LogCluster.Metadata.Configuration;
 
-/// <summary>Which broker keys may change while the broker runs (KIP-226), and the error messages for the others.</summary>
+/// <summary>Validates dynamic broker configuration changes (KIP-226), and rejects keys that require a restart.</summary>
 public static class DynamicBrokerConfigs
 {
     private const string PerBroker = "per-broker";
 
     /// <summary>
-    /// A key that Kafka applies at once, but this node only reads when it starts, such as listeners. Accepting a change that does nothing
-    /// would mislead the client.
+    /// Returns whether Kafka applies a key dynamically but this node reads it only at startup, as with <c>listeners</c>. Accepting a change
+    /// that has no effect would mislead the client.
     /// </summary>
     private static bool IsReadAtStartOnly(ConfigDefinition definition) =>
         definition is { Dynamic: PerBroker, HasEffect: true, Name: not "cordoned.log.dirs" };
@@ -16,8 +16,8 @@ public static class DynamicBrokerConfigs
     public static bool IsReadOnly(ConfigDefinition definition) => definition.Dynamic.Length == 0 || IsReadAtStartOnly(definition);
 
     /// <summary>
-    /// Checks a change of the dynamic configuration. Null when one broker may have these dynamic values, or all brokers when
-    /// <paramref name="forAll"/>. Unknown keys are accepted, because plugins may have keys of their own.
+    /// Validates the dynamic values of one broker, or the cluster-wide defaults if <paramref name="forAll"/> is set. Returns an error
+    /// message, or null if they are valid. Unknown keys are accepted, because plugins may define their own.
     /// </summary>
     public static string? Validate(IReadOnlyDictionary<string, string> values, bool forAll)
     {
@@ -42,10 +42,10 @@ public static class DynamicBrokerConfigs
     }
 
     /// <summary>
-    /// Checks a dynamic value against the listeners. Null unless this would change TLS or SASL of a listener, which a node reads only at
-    /// its start. The value in force passes, because that is how tools make Kafka read a renewed store.
+    /// Returns an error if a dynamic value would change a listener's TLS or SASL settings, which are read only at startup; otherwise null.
+    /// Setting the current value is accepted, because tools do that to make Kafka reload a renewed keystore.
     /// </summary>
-    /// <param name="value">Null for an addition to a list, or a subtraction.</param>
+    /// <param name="value">Null for a list append or subtract operation.</param>
     /// <param name="node">The configuration of the broker; null for all brokers.</param>
     public static string? ValidateOfListener(string key, string? value, NodeConfig? node)
     {

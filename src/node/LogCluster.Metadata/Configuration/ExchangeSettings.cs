@@ -41,7 +41,7 @@ public sealed class ExchangeSettings
     /// <summary>The topic for messages that cannot be delivered; null without one.</summary>
     public string? DeadLetterTopic { get; }
 
-    /// <summary>The delay of a message whose headers name none.</summary>
+    /// <summary>The default delay in milliseconds, for messages whose headers specify none.</summary>
     public long DelayMs { get; }
 
     /// <summary>How long the exchange drops further messages with the same id; 0 turns that off.</summary>
@@ -50,7 +50,7 @@ public sealed class ExchangeSettings
     /// <summary>The name of the header that has the id of a message.</summary>
     public string IdHeader { get; }
 
-    /// <summary>The topic in which the exchange asks about half messages that stay in doubt; null without one.</summary>
+    /// <summary>The topic to which the exchange sends status checks for unresolved half messages; null if none is configured.</summary>
     public string? CheckTopic { get; }
 
     public int CheckIntervalMs { get; }
@@ -60,7 +60,7 @@ public sealed class ExchangeSettings
     /// <summary>Returns the settings of an exchange; null for an ordinary topic.</summary>
     public static ExchangeSettings? Of(TopicConfigs topic) => topic.ExchangeType is null ? null : new(topic);
 
-    /// <summary>The topics into which this setting of a topic lets the cluster write.</summary>
+    /// <summary>Returns the target topics that an exchange setting makes the cluster write to.</summary>
     public static IEnumerable<string> TargetsOf(string key, string? value) =>
         key switch
         {
@@ -71,7 +71,7 @@ public sealed class ExchangeSettings
             _ => [],
         };
 
-    /// <summary>Checks that the settings fit together; null if they do, otherwise one sentence.</summary>
+    /// <summary>Returns an error message if the exchange settings contradict each other; otherwise null.</summary>
     internal string? Contradiction()
     {
         if (_topic.Effective("cleanup.policy").Source == ConfigSource.DynamicTopic && _topic.HasPolicy("compact"))

@@ -1,8 +1,8 @@
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
-/// Keys that real files have although Kafka 4.4's table lacks them. Kafka ignores every unknown key. A node ignores only these, so that a
-/// typo stays an error.
+/// Recognizes keys that occur in real broker configuration files but that Kafka 4.4 does not define. Kafka ignores every unknown key. A
+/// node ignores only these, so that a typo remains an error.
 /// </summary>
 public static class ForeignKeys
 {
@@ -45,7 +45,7 @@ public static class ForeignKeys
         "replica.alter.log.dirs.io.max.bytes.per.second",
     ];
 
-    /// <summary>Limits of clients that recipes for large messages put into the broker's file.</summary>
+    /// <summary>Client size limits that guides on large messages often add to the broker configuration.</summary>
     private static readonly string[] MessageLimitsOfClients =
     [
         "fetch.message.max.bytes",
@@ -54,7 +54,7 @@ public static class ForeignKeys
         "receive.message.max.bytes",
     ];
 
-    /// <summary>Other keys of clients that many examples have.</summary>
+    /// <summary>Other client settings that appear in many example broker configurations.</summary>
     private static readonly string[] OfOtherParts =
     [
         "acks",
@@ -68,7 +68,7 @@ public static class ForeignKeys
         "sasl.mechanism",
     ];
 
-    /// <summary>The beginnings of keys of older versions, of vendors, and of plugins.</summary>
+    /// <summary>The key prefixes of older Kafka versions, vendors and plugins.</summary>
     private static readonly string[] Prefixes =
     [
         "zookeeper.",
@@ -100,7 +100,7 @@ public static class ForeignKeys
     /// <summary>True for a key that a node ignores in its file, but obeys as a dynamic value.</summary>
     public static bool IsDynamicOnly(string key) => DynamicOnly.Contains(key, StringComparer.Ordinal);
 
-    /// <summary>The key for a message, followed by the broker's key for the same purpose if there is one.</summary>
+    /// <summary>Formats a key for a log message, with the equivalent broker key if there is one.</summary>
     public static string Describe(string key) => BrokerKeyFor(key) is { } own ? $"{key} (the broker's key is {own})" : key;
 
     private static string? BrokerKeyFor(string key) =>
@@ -108,7 +108,7 @@ public static class ForeignKeys
         : ConfigTable.Find(ConfigScope.Topic, key)?.Synonyms is [var first, ..] ? first
         : null;
 
-    /// <summary>The key of TLS or SASL that a key with the prefix of a listener sets; null for all others.</summary>
+    /// <summary>Returns the definition of the TLS or SASL setting that a listener-prefixed key overrides; null for any other key.</summary>
     public static ConfigDefinition? FindSecurityKey(string key) =>
         FindOfListener(key) is { } known
         && known.Name.Split('.') is ["ssl" or "sasl" or "principal", ..] or ["logcluster", "ssl", "key", "location"] or [.., "reauth", "ms"]
@@ -120,7 +120,7 @@ public static class ForeignKeys
     /// </summary>
     public static string ScopeOf(string key, ConfigDefinition known) => key[ListenerPrefix.Length..^(known.Name.Length + 1)];
 
-    /// <summary>The name of a listener and perhaps of a SASL mechanism stand between the prefix and a key of the table.</summary>
+    /// <summary>Returns the definition of KEY in <c>listener.name.LISTENER[.MECHANISM].KEY</c>; null if the key has another form.</summary>
     private static ConfigDefinition? FindOfListener(string key) =>
         key.StartsWith(ListenerPrefix, StringComparison.Ordinal)
             ? ConfigTable

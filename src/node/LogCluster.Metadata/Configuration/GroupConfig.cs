@@ -4,12 +4,13 @@ using System.Globalization;
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
-/// The configuration in force for one group: its own value, else the broker's key with the prefix <c>group.</c>, else the default.
-/// Immutable.
+/// The effective configuration of one group. A group override takes precedence over the broker key with the prefix <c>group.</c>, and then
+/// the default. Immutable.
 /// </summary>
 /// <param name="overrides">The values that were set for the group.</param>
 public sealed partial class GroupConfig(NodeConfig node, ImmutableSortedDictionary<string, string> overrides)
 {
+    /// <summary>Returns the effective value of a key; an empty string if it has none.</summary>
     /// <param name="key">A key of groups, such as <c>consumer.session.timeout.ms</c>.</param>
     public string Text(string key)
     {

@@ -12,7 +12,7 @@ public static class GroupConfigs
     public static string? SynonymOf(string key) =>
         key == "streams.assignor.name" ? "group.streams.assignors" : ConfigTable.Find(ConfigScope.Broker, $"group.{key}")?.Name;
 
-    /// <summary>Checks the settings of a group. Null when every value is valid; otherwise one sentence in Kafka's words.</summary>
+    /// <summary>Validates group settings. Returns null if they are valid, or a Kafka-style error message.</summary>
     public static string? Validate(NodeConfig node, IEnumerable<KeyValuePair<string, string>> values)
     {
         foreach (var (key, value) in values)
@@ -76,7 +76,9 @@ public static class GroupConfigs
         return most is not null && number > node.Long(most) ? $"{key} must be less than or equal to {most} ({node.Text(most)})" : null;
     }
 
-    /// <summary>A member whose heartbeats are further apart than its session timeout would lose its session between two of them.</summary>
+    /// <summary>
+    /// Requires the session timeout to exceed the heartbeat interval. Otherwise a member's session would expire between heartbeats.
+    /// </summary>
     private static string? FaultOfHeartbeatInterval(NodeConfig node, IEnumerable<KeyValuePair<string, string>> values)
     {
         var given = new SortedDictionary<string, string>(StringComparer.Ordinal);
@@ -95,7 +97,9 @@ public static class GroupConfigs
             long.Parse((given.GetValueOrDefault(key) ?? node.Text($"group.{key}"))!.Trim(), CultureInfo.InvariantCulture);
     }
 
-    /// <summary>The time of a <c>share.auto.offset.reset</c> such as <c>by_duration:PT1H</c> (ISO 8601); null for any other text.</summary>
+    /// <summary>
+    /// Parses the ISO 8601 duration in a <c>share.auto.offset.reset</c> value such as <c>by_duration:PT1H</c>; null for any other text.
+    /// </summary>
     public static TimeSpan? DurationOfReset(string reset)
     {
         try

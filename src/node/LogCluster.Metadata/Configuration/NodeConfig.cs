@@ -5,9 +5,9 @@ using LogCluster.Core;
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
-/// The effective configuration of one node. For each broker key the first of these counts (KIP-226): the broker's dynamic value, the
-/// dynamic value of all brokers, the static value, the default. Immutable. All values have been validated, so the getters do not fail. Each
-/// key has a generated property; a getter that takes a key is for keys that the code puts together.
+/// The effective configuration of one node. The order of precedence is: per-broker dynamic value, cluster-wide dynamic value, static value,
+/// default (KIP-226). Immutable. All values are validated, so the getters do not fail. Each key has a generated property; the getters with
+/// a key parameter serve computed key names.
 /// </summary>
 public sealed partial record NodeConfig
 {
@@ -34,21 +34,23 @@ public sealed partial record NodeConfig
         ImmutableSortedDictionary.Create<string, ConfigValue>(StringComparer.Ordinal);
 
     /// <summary>
-    /// The name by which other machines find this one. Only listeners without a host need it, and the lookup may be slow.
+    /// This machine's host name. It is resolved lazily, because only listeners without a host require it and the lookup may be slow.
     /// </summary>
     public Lazy<string> HostName { get; init; } = new("localhost");
 
-    /// <summary>In a container, the numeric addresses from which its engine forwards the clients of published ports.</summary>
+    /// <summary>The IP addresses from which a container engine forwards client connections to this container's published ports.</summary>
     public IReadOnlyList<string> PortForwarders { get; init; } = [];
 
     /// <summary>The <see cref="ForeignKeys"/> that the node was started with, in the order of their names. They have no effect.</summary>
     public IReadOnlyList<string> Ignored { get; private init; } = [];
 
-    /// <summary>The values for TLS and SASL of single listeners (KIP-103), by their full keys.</summary>
+    /// <summary>The per-listener TLS and SASL settings (KIP-103), by full key.</summary>
     public IReadOnlyDictionary<string, ConfigValue> OfListeners { get; private init; } =
         ImmutableSortedDictionary<string, ConfigValue>.Empty;
 
-    /// <summary>The values for Kafka's plugins of tiered storage, by their full keys. No description of a node shows them.</summary>
+    /// <summary>
+    /// The settings of Kafka tiered storage plugins, by full key. They never appear in a node's configuration description.
+    /// </summary>
     public IReadOnlyDictionary<string, string> OfPlugIns { get; private init; } = TopicConfigs.NoOverrides;
 
     /// <summary>The values that the node was started with, in the order of their names.</summary>
@@ -57,13 +59,13 @@ public sealed partial record NodeConfig
     /// <summary>The dynamic values of all brokers, then those of this node. The table may lack their keys.</summary>
     public IEnumerable<KeyValuePair<string, string>> Dynamic => OfAllBrokers.Concat(Own);
 
-    /// <summary>Files of Kafka 3 have <c>broker.id</c>, where -1 means none.</summary>
+    /// <summary>The node id: <c>node.id</c>, or else <c>broker.id</c> from a Kafka 3 configuration, where -1 means unset.</summary>
     public NodeId NodeId => new(!IsGiven("node.id") && BrokerId is >= 0 and var former ? former : Int("node.id"));
 
     /// <summary>
-    /// Combines values from several sources; later ones win. Values are trimmed, as in Kafka. One of <see cref="ConfigSource.Default"/>
-    /// only replaces the default of the table. For unknown keys or an invalid value it returns null and one sentence in <paramref
-    /// name="fault"/>.
+    /// Creates a configuration from several sources; later values take precedence. Values are trimmed, as in Kafka. A value with the source
+    /// <see cref="ConfigSource.Default"/> only replaces the built-in default. An unknown key or invalid value returns null, with a message
+    /// in <c>fault</c>.
     /// </summary>
     public static NodeConfig? TryCreate(IEnumerable<ConfigValue> values, out string? fault)
     {
@@ -152,7 +154,7 @@ public sealed partial record NodeConfig
         var chain = new List<ConfigValue>();
         foreach (var source in LayerOrder)
         {
-            // Without a query, because it runs for each key of each topic that a request names.
+            // Avoid LINQ, because this runs for every key of every topic in a request.
             for (var i = 0; i < synonyms.Count; i++)
             {
                 if (Of(synonyms[i], source) is { } value)
@@ -177,7 +179,7 @@ public sealed partial record NodeConfig
                 : null,
         };
 
-    /// <summary>Names no values, because some are passwords and others have no value to parse.</summary>
+    /// <summary>Returns only the type name, because some values are passwords and unset values cannot be parsed.</summary>
     public override string ToString() => nameof(NodeConfig);
 
     public string? Text(string key) => Effective(key).Value;
@@ -193,7 +195,7 @@ public sealed partial record NodeConfig
     private TimeSpan Milliseconds(string key) =>
         TimeSpan.FromMilliseconds(Math.Min(Long(key), (long)TimeSpan.FromDays(10_000).TotalMilliseconds));
 
-    /// <summary>Shortens a setting for a timer, which waits for 49 days at most. Operators write the largest number for "never".</summary>
+    /// <summary>Caps a delay at the timer limit of about 49 days. Operators configure the largest number to mean "never".</summary>
     public static TimeSpan ForTimer(TimeSpan delay) =>
         TimeSpan.FromMilliseconds(Math.Min((long)delay.TotalMilliseconds, uint.MaxValue - 1L));
 
@@ -221,7 +223,7 @@ public sealed partial record NodeConfig
 /// <param name="Origin">The file, environment variable or option that set it, for messages.</param>
 public sealed record ConfigValue(string Key, string? Value, ConfigSource Source, string Origin);
 
-/// <summary>Where a value comes from, with the numbers of DescribeConfigs (KIP-226).</summary>
+/// <summary>The source of a configuration value. The numeric values are those of DescribeConfigs (KIP-226).</summary>
 public enum ConfigSource : sbyte
 {
     DynamicTopic = 1,

@@ -3,8 +3,8 @@ using System.Globalization;
 namespace LogCluster.Metadata.Configuration;
 
 /// <summary>
-/// The topic keys that travel between clusters. MirrorMaker copies every key that is not read-only. If the target refuses one, the mirror's
-/// producer creates the topic with default settings, and retention deletes its old records.
+/// Defines which topic settings can be mirrored between clusters. MirrorMaker copies every key that is not read-only. If the target rejects
+/// one, the mirror's producer creates the topic with default settings, and retention deletes its old records.
 /// </summary>
 public static class PortableTopicKeys
 {
@@ -59,12 +59,14 @@ public static class PortableTopicKeys
         Define("message.timestamp.difference.max.ms", ConfigType.Long, "[0,...]"),
     ];
 
-    /// <summary>True for a key that must stay in this cluster. Clients can change it all the same.</summary>
+    /// <summary>
+    /// Returns whether a key is described as read-only, so that MirrorMaker does not copy it. Clients can still change it.
+    /// </summary>
     public static bool IsReadOnly(string key) => !OfKafka.Contains(key);
 
     internal static ConfigDefinition? Find(string key) => OfOtherVersions.FirstOrDefault(definition => definition.Name == key);
 
-    /// <summary>One sentence if the valid value of such a key asks for something that LogCluster does not do; otherwise null.</summary>
+    /// <summary>Returns an error message if a key that Kafka 4.0 removed requests unsupported behavior; otherwise null.</summary>
     internal static string? FaultOf(string key, TopicConfigs topic) =>
         key switch
         {
@@ -76,7 +78,10 @@ public static class PortableTopicKeys
             _ => null,
         };
 
-    /// <summary>Versions look like <c>0.10.2-IV0</c> or <c>3.0-IV1</c>. Record batches came with 0.11.0 (KIP-98).</summary>
+    /// <summary>
+    /// Returns whether a message format version, such as <c>0.10.2-IV0</c> or <c>3.0-IV1</c>, uses record batches. Kafka 0.11.0 introduced
+    /// them (KIP-98).
+    /// </summary>
     private static bool HasBatches(string version) =>
         version.Trim().Split('.', '-') is [var major, var minor, ..]
         && int.TryParse(major, CultureInfo.InvariantCulture, out var number)

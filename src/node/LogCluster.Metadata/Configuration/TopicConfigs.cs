@@ -72,8 +72,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     }
 
     /// <summary>
-    /// Checks the settings of a topic. Null when every override is a valid value of a topic key, and no two contradict each other;
-    /// otherwise one sentence.
+    /// Validates topic overrides individually and against each other. Returns an error message, or null if they are valid.
     /// </summary>
     public static string? Validate(NodeConfig node, IEnumerable<KeyValuePair<string, string?>> overrides)
     {
@@ -101,7 +100,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
         values.Any(setting => setting.Key == TieringKey && bool.TryParse(setting.Value, out var isOn) && isOn);
 
     /// <summary>
-    /// Refuses, with one sentence, a change that would make brokers drop the remote records of a topic unasked (KIP-950).
+    /// Returns an error message if a change disables tiered storage without consent to delete the remote records (KIP-950); otherwise null.
     /// </summary>
     public static string? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> overrides) =>
         IsTiered(old) && !IsTiered(overrides) && !IsOn(overrides, "remote.log.delete.on.disable")

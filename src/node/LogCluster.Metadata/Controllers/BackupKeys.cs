@@ -15,13 +15,15 @@ public static class BackupKeys
     public const string FingerprintKey = Prefix + "fingerprint";
     public const string OriginKey = "restore.origin";
 
-    /// <summary>The keys that only a restore gives a topic.</summary>
+    /// <summary>The topic settings that only a restore may set.</summary>
     public static IReadOnlyList<string> OfRestore { get; } =
     [MetadataImage.RestoreSourceKey, MetadataImage.RestoreIncompleteKey, OriginKey];
 
     public static bool IsOfBackup(string key) => key.StartsWith(Prefix, StringComparison.Ordinal);
 
-    /// <summary>Whether a backup copies the log of a topic. Of the cluster's own topics it has the state instead.</summary>
+    /// <summary>
+    /// Returns whether a backup can copy a topic's log. It excludes topics being restored, and system topics whose state is saved instead.
+    /// </summary>
     public static bool Covers(TopicImage topic, MetadataImage image) =>
         SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
 
@@ -34,7 +36,10 @@ public static class BackupKeys
     public static bool Matches(IEnumerable<string> patterns, string topic) =>
         patterns.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, topic, ignoreCase: false));
 
-    /// <summary>AlterConfigs removes all keys that it does not name. That must neither end a backup nor expire restored records.</summary>
+    /// <summary>
+    /// Preserves the backup and restore settings during AlterConfigs, which removes all keys that it does not list. Losing them would stop
+    /// a backup or expire restored records.
+    /// </summary>
     internal static void Keep(IReadOnlyDictionary<string, string> old, IDictionary<string, string> values)
     {
         foreach (
@@ -43,7 +48,7 @@ public static class BackupKeys
             values.TryAdd(key, value);
     }
 
-    /// <summary>INVALID_CONFIG if a client changes a key that the nodes set.</summary>
+    /// <summary>Returns INVALID_CONFIG if a client changes a key that only nodes may set; otherwise null.</summary>
     internal static Fault? FaultOfChange(IReadOnlyDictionary<string, string> old, IReadOnlyDictionary<string, string> values) =>
         OfRestore
             .Append(MetadataImageRecords.BackupIdKey)

@@ -8,10 +8,10 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides BrokerRegistration 0-4 (KIP-631, KIP-858, KIP-966). A new incarnation registers fenced, with the offset of its record as its
-/// epoch. It leaves the ISR where others are in sync, because it may have missed records. After an unclean stop, or when the disk of a
-/// replica is gone, it is no eligible leader either. The stop was unclean if the request does not name the previous epoch. Where it is
-/// alone in the ISR, it then leads in a new epoch, so that readers notice a lost tail (KIP-101). All of that is one batch.
+/// Decides BrokerRegistration 0-4 (KIP-631, KIP-858, KIP-966). A new incarnation registers fenced, with its record's offset as its epoch.
+/// It leaves every ISR that has other members, because it may have missed records. After an unclean shutdown or the loss of a replica's
+/// disk, it also leaves the eligible leader replicas. A shutdown counts as unclean if the request lacks the previous epoch. A sole ISR
+/// member then leads in a new epoch, so that readers detect a lost log tail (KIP-101). All changes form one batch.
 /// </summary>
 internal sealed class BrokerRegistrar(ControllerState state)
 {

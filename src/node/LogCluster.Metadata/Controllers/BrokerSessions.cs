@@ -7,18 +7,21 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// The sessions of the brokers, which only the leading controller tracks. No record holds them. A new active controller gives each
-/// unfenced broker a new session, and probes it at once (ControllerTakeover). Only the controller's commands use this class.
+/// Tracks broker sessions on the active controller. They are not persisted: a newly active controller gives each unfenced broker a new
+/// session and probes it immediately (ControllerTakeover). Only controller commands use this class.
 /// </summary>
 internal sealed class BrokerSessions
 {
-    /// <summary>Schedules work for the next turn.</summary>
+    /// <summary>The timer delay that schedules work for the state machine's next turn.</summary>
     private const long NextTurnMs = 1;
 
     /// <summary>A timer that runs later than this indicates that the controller was paused, not that the broker was silent.</summary>
     private const long LatenessMaxMs = 1_000;
 
-    /// <summary>How late a timer may fire. After a later one, the silence of other brokers may be a pause of the controller.</summary>
+    /// <summary>
+    /// The maximum lateness at which a timer counts as on time. Beyond it, a controller pause may explain other brokers' missing
+    /// heartbeats.
+    /// </summary>
     private const long PunctualityMs = 100;
 
     private readonly SortedDictionary<NodeId, BrokerSession> _sessions = [];
@@ -59,7 +62,10 @@ internal sealed class BrokerSessions
         }
     }
 
-    /// <summary>Starts a leadership with assumed sessions. <paramref name="onExpired"/> decides what happens when a session ends.</summary>
+    /// <summary>
+    /// Assumes a session for each given broker when this controller becomes active. <paramref name="onExpired"/> handles each session
+    /// expiry.
+    /// </summary>
     public void Start(HostTimers timers, long timeoutMs, IEnumerable<BrokerImage> assumed, Func<BrokerSession, Decision<NoReply>> onExpired)
     {
         _sessions.Clear();
@@ -121,9 +127,8 @@ internal sealed class BrokerSessions
     }
 
     /// <summary>
-    /// True when the broker sent a heartbeat within the session timeout and its connection stands. No other incarnation may then register.
-    /// A broker that this leader never heard from does not block a registration: a restarted node is far likelier than a second one with
-    /// the same id.
+    /// Returns whether a broker is connected and sent a heartbeat within the session timeout, which blocks other incarnations from
+    /// registering. A broker that has never contacted this controller does not count: a restart is far likelier than a duplicate node id.
     /// </summary>
     public bool IsLive(NodeId broker) =>
         Find(broker) is { IsHeard: true, IsBeingFenced: false, Grace: null } session
@@ -178,7 +183,7 @@ internal sealed class BrokerSessions
     }
 }
 
-/// <summary>What the leading controller knows about one registration of a broker. No record holds it.</summary>
+/// <summary>The active controller's in-memory session state for one broker registration. It is not persisted.</summary>
 internal sealed class BrokerSession(NodeId broker, long epoch)
 {
     public const long NoOffset = -1;
@@ -194,7 +199,9 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
     /// </summary>
     public bool IsHeard { get; set; }
 
-    /// <summary>See <see cref="PartitionSweep.ClearLastKnownLeaders"/>.</summary>
+    /// <summary>
+    /// Whether <see cref="PartitionSweep.ClearLastKnownLeaders"/> has completed for this broker's partitions since it last connected.
+    /// </summary>
     public bool HasClearedLastKnownLeaders { get; set; }
 
     /// <summary>True while the controller fences the broker, which may take several decisions.</summary>
@@ -214,16 +221,20 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
         (IsBeingFenced, ShutdownOffset) = (true, NoOffset);
     }
 
-    /// <summary>The time of the last heartbeat, on the clock of <see cref="HostTimers.ElapsedMs"/>.</summary>
+    /// <summary>The time of the last heartbeat or session extension, on the <see cref="HostTimers.ElapsedMs"/> clock.</summary>
     public long LastContactMs { get; set; }
 
-    /// <summary>The same, but not advanced when a paused controller extends the session.</summary>
+    /// <summary>
+    /// The time of the last heartbeat. Unlike <c>LastContactMs</c>, it does not advance when a paused controller extends the session.
+    /// </summary>
     public long LastHeartbeatMs { get; set; }
 
     /// <summary>The last offset of the metadata log that the broker has applied.</summary>
     public long MetadataOffset { get; set; } = NoOffset;
 
-    /// <summary>The last record of its controlled shutdown. The broker may stop when the others have applied it.</summary>
+    /// <summary>
+    /// The offset of the last record of the broker's controlled shutdown. The broker may stop once the other brokers have applied it.
+    /// </summary>
     public long ShutdownOffset { get; set; } = NoOffset;
 
     public bool IsShuttingDown => ShutdownOffset != NoOffset;
@@ -231,7 +242,7 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
     /// <summary>Ends the session when the broker is silent for too long.</summary>
     public HostTimer? Expiry { get; set; }
 
-    /// <summary>Armed while the broker is disconnected and has sent no heartbeat since.</summary>
+    /// <summary>The reconnect grace timer. It runs from a disconnection until the broker's next heartbeat.</summary>
     public HostTimer? Grace { get; set; }
 
     /// <summary>True when the timer that ended the session ran on time, so the controller was not paused just before.</summary>
@@ -252,13 +263,13 @@ public enum FencingReason
     /// <summary>No heartbeat came within <c>broker.session.timeout.ms</c>.</summary>
     Silent,
 
-    /// <summary>The connection with its heartbeats broke, and the broker did not come back.</summary>
+    /// <summary>The heartbeat connection broke, and the broker did not reconnect.</summary>
     Disconnected,
 
-    /// <summary>The broker stops, and its leadership has moved.</summary>
+    /// <summary>The broker is shutting down, and its leaderships have moved.</summary>
     Stopping,
 
-    /// <summary>The broker asked for it.</summary>
+    /// <summary>The broker requested to be fenced.</summary>
     Requested,
 
     /// <summary>All its log directories are offline.</summary>

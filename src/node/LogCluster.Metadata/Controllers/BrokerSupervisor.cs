@@ -8,9 +8,9 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Supervises the brokers from registration to fencing (KIP-631, KIP-841). Heartbeats unfence a broker, fence it or let it shut down;
-/// silence fences it. A fenced broker loses its leadership and its place in the ISR, a limited number of partitions at a time. It counts as
-/// fenced from the first of them on.
+/// Supervises brokers from registration to fencing (KIP-631, KIP-841). Heartbeats unfence a broker, fence it or let it shut down; a session
+/// timeout fences it. Fencing removes its leaderships and ISR memberships in batches of limited size. The broker counts as fenced from the
+/// first batch.
 /// </summary>
 internal sealed class BrokerSupervisor(ControllerState state)
 {
@@ -65,7 +65,7 @@ internal sealed class BrokerSupervisor(ControllerState state)
         return records;
     }
 
-    /// <summary>The connection that carried the broker's heartbeats broke.</summary>
+    /// <summary>Starts the reconnect grace period after a broker's heartbeat connection broke.</summary>
     public ErrorCode OnDisconnected(NodeId id, long epoch)
     {
         if (!state.Image.Brokers.TryGetValue(id, out var broker))
@@ -87,7 +87,7 @@ internal sealed class BrokerSupervisor(ControllerState state)
         return TryFence([session], records);
     }
 
-    /// <summary>The same for several brokers, whose fencing has begun.</summary>
+    /// <summary>Continues fencing several brokers together. Returns false if further turns are required.</summary>
     private bool TryFence(List<BrokerSession> sessions, List<IMetadataRecord> records)
     {
         var partitions = sessions.SelectMany(session => state.Index.InSyncOf(session.Broker)).Distinct().Order().ToList();
@@ -108,8 +108,9 @@ internal sealed class BrokerSupervisor(ControllerState state)
     }
 
     /// <summary>
-    /// Elects leaders where the broker is needed for one, and unfences it. False when that takes more than one decision. The broker then
-    /// stays fenced and its next heartbeat continues, so it is not ready before its partitions are, whichever controller ends the work.
+    /// Elects the broker as leader of leaderless partitions where possible, and unfences it. Returns false if that requires more than one
+    /// decision. The broker then stays fenced and its next heartbeat continues the work, so it is never ready before its partitions, even
+    /// after a controller failover.
     /// </summary>
     public bool TryUnfence(BrokerImage broker, List<IMetadataRecord> records)
     {
@@ -136,8 +137,8 @@ internal sealed class BrokerSupervisor(ControllerState state)
     }
 
     /// <summary>
-    /// Fences the broker, and with it all others that are probably dead. One after the other, leadership would pass from one dead broker to
-    /// the next. The ISR would shrink each time, until only the last broker could bring the partition back.
+    /// Fences an expired broker together with all others that are probably dead. Fencing them one at a time would pass leadership between
+    /// dead brokers. The ISR would shrink each time, until only the last broker could bring the partition online.
     /// </summary>
     private void FenceDead(BrokerSession expired, List<IMetadataRecord> records)
     {

@@ -22,7 +22,8 @@ public sealed class ClusterController : IStateMachine
     private MutationQuotas? _mutations;
     private short _metadataVersion = MetadataVersions.Newest;
 
-    /// <param name="limitReport">Gets the limit of a tenant each time it refuses partitions.</param>
+    /// <summary>Creates a controller with an empty metadata image.</summary>
+    /// <param name="limitReport">Called whenever a tenant limit rejects new partitions.</param>
     public ClusterController(ControllerDefaults defaults, Random random, Action<TenantLimit>? limitReport = null)
     {
         _random = random;
@@ -34,12 +35,12 @@ public sealed class ClusterController : IStateMachine
     /// <summary>The state that commands decide on, including uncommitted records.</summary>
     public MetadataImage Image => _state.Image;
 
-    /// <summary>Why the controller last fenced a broker. It does not know that of a broker that an earlier controller fenced.</summary>
+    /// <summary>Returns why this controller last fenced a broker; <c>Unknown</c> if an earlier controller fenced it.</summary>
     public FencingReason ReasonForFencing(NodeId broker) => _state.Sessions.Find(broker)?.FencedFor ?? FencingReason.Unknown;
 
     /// <summary>
-    /// The partitions whose leader was elected out of sync by a record at this offset or a later one. The image soon no longer shows it:
-    /// the leader recovers within milliseconds.
+    /// Returns the partitions that had an unclean leader election at or after a metadata offset. The image cannot provide this, because the
+    /// leader recovers within milliseconds.
     /// </summary>
     public IReadOnlyList<TopicPartition> UncleanElectionsSince(long offset) => _state.UncleanElectionsSince(offset);
 
@@ -54,7 +55,7 @@ public sealed class ClusterController : IStateMachine
         _state.Apply(read, record.Offset);
     }
 
-    /// <summary>Commands decide the newest versions of the records.</summary>
+    /// <summary>Re-encodes a record for the cluster's metadata.version. Commands always produce the newest record versions.</summary>
     public StateRecord InCurrentFormat(StateRecord record) =>
         _metadataVersion == MetadataVersions.Newest
             ? record
@@ -62,7 +63,10 @@ public sealed class ClusterController : IStateMachine
 
     public void OnApplied(long nextOffset) => _state.OnApplied(nextOffset);
 
-    /// <summary>The bootstrap records come before every command, or a broker's registration could precede them in the log.</summary>
+    /// <summary>
+    /// Starts broker sessions and periodic tasks when this controller becomes active. It returns any bootstrap records here, so that no
+    /// command, such as a broker registration, can precede them in the log.
+    /// </summary>
     /// <exception cref="FeatureLevelException">This controller must not write to the log of such a cluster.</exception>
     public Decision<NoReply> OnLeading(HostTimers timers)
     {
@@ -94,18 +98,21 @@ public sealed class ClusterController : IStateMachine
         _brokers.Register(request, recordOffset);
 
     /// <summary>
-    /// A broker is alive, reports its directories, and may ask to be unfenced, fenced or shut down. <c>CurrentMetadataOffset</c> is the
-    /// last offset that it has applied. Errors: BROKER_ID_NOT_REGISTERED, and STALE_BROKER_EPOCH for an earlier registration.
+    /// Handles a heartbeat, in which a broker reports its directories and may request unfencing, fencing or shutdown.
+    /// <c>CurrentMetadataOffset</c> is its last applied offset. Errors: BROKER_ID_NOT_REGISTERED, and STALE_BROKER_EPOCH for an earlier
+    /// registration.
     /// </summary>
     public Decision<BrokerHeartbeatResponse> Heartbeat(BrokerHeartbeatRequest request) => _brokers.Heartbeat(request);
 
     /// <summary>
-    /// The connection that carried a broker's heartbeats broke. Without another heartbeat the controller fences the broker after
+    /// Handles a broken heartbeat connection. Unless another heartbeat arrives, the controller fences the broker after
     /// <c>logcluster.broker.disconnect.grace.ms</c>. Errors: see <see cref="Heartbeat"/>.
     /// </summary>
     public Decision<ErrorCode> BrokerDisconnected(NodeId broker, long brokerEpoch) => _brokers.OnDisconnected(broker, brokerEpoch);
 
-    /// <summary>Like <see cref="BrokerDisconnected"/>, for a broker that a probe found gone. A heartbeat outranks the probe.</summary>
+    /// <summary>
+    /// Handles a failed probe like <see cref="BrokerDisconnected"/>, unless a heartbeat has confirmed the broker's session.
+    /// </summary>
     public Decision<ErrorCode> BrokerProbeFailed(NodeId broker, long brokerEpoch) =>
         _state.Sessions.Find(broker) is { IsHeard: true } ? ErrorCode.None : _brokers.OnDisconnected(broker, brokerEpoch);
 
@@ -119,11 +126,11 @@ public sealed class ClusterController : IStateMachine
     public Decision<UnregisterControllerResponse> UnregisterController(UnregisterControllerRequest request) =>
         ControllerRegistrar.Remove(Image, _state.Defaults.Self, request);
 
-    /// <summary>A leader changes its ISR; see <see cref="PartitionAlteration"/>.</summary>
+    /// <summary>Handles a partition leader's ISR change; see <see cref="PartitionAlteration"/>.</summary>
     public Decision<AlterPartitionResponse> AlterPartition(AlterPartitionRequest request) =>
         new PartitionAlteration(_state).Decide(request);
 
-    /// <summary>A broker reports the directories of its replicas; see <see cref="DirectoryAssignment"/>.</summary>
+    /// <summary>Stores the log directories that a broker reports for its replicas; see <see cref="DirectoryAssignment"/>.</summary>
     public Decision<AssignReplicasToDirsResponse> AssignReplicasToDirs(AssignReplicasToDirsRequest request) =>
         new DirectoryAssignment(_state).Decide(request);
 

@@ -15,7 +15,9 @@ namespace LogCluster.Metadata.Controllers;
 /// Decides IncrementalAlterConfigs and AlterConfigs for the values in the metadata: those of topics, brokers, groups and client metrics. It
 /// changes a resource completely or not at all. A broker checks its own configuration before it forwards the request.
 /// </summary>
-/// <param name="isOfNode">A node asks in its own name, so it may give a topic or a group to an AMQP queue, or take it back.</param>
+/// <param name="isOfNode">
+/// Whether a node sent the request for itself. Only a node may attach a topic or group to an AMQP queue, or detach it.
+/// </param>
 internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, OwnerClaims claims, bool isOfNode)
 {
     private readonly List<IMetadataRecord> _records = [];
@@ -75,6 +77,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
         return new(response, request.ValidateOnly ? [] : _records);
     }
 
+    /// <summary>Validates a resource's new values and adds their records. Returns the error, or null on success.</summary>
     /// <param name="named">The values that the caller has set or appended one by one.</param>
     private Fault? Change(
         ConfigResource resource,
@@ -96,7 +99,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
                 $"The value of {Excerpt.Of(tooLong)} would be longer than {WireLimits.StringBytesMax} bytes."
             );
         var old = image.ConfigsOf(resource);
-        // The caller takes the dead letters over, or it could read with the permissions of their owner.
+        // The caller becomes the owner of the dead-lettering. Otherwise it could read records with the previous owner's permissions.
         if (
             resource.Type == ConfigResource.GroupType
             && StandingWork.StartsCopyingExpired(new(node, old), new(node, values.ToImmutableSortedDictionary(StringComparer.Ordinal)))
@@ -183,7 +186,10 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
                 ?? _exchanges.Add(topic, values);
     }
 
-    /// <summary>The controller does not know the files of the brokers, so its own stands for them.</summary>
+    /// <summary>
+    /// Returns an error if dynamic broker values conflict with other settings. The controller cannot see the brokers' static configuration,
+    /// so it substitutes its own.
+    /// </summary>
     private string? Contradiction(string broker, SortedDictionary<string, string> values)
     {
         var changed = TopicConfigs.NoOverrides.AddRange(values);

@@ -52,7 +52,9 @@ public static class ConfigChanges
         return values;
     }
 
-    /// <summary>Only lists of topics and brokers accept append and subtract. As in Kafka, those of client metrics do not.</summary>
+    /// <summary>
+    /// Returns whether a key supports append and subtract. As in Kafka, topic and broker lists do, but client metrics lists do not.
+    /// </summary>
     private static bool IsList(ConfigResource resource, string key) =>
         resource.Type switch
         {
@@ -87,7 +89,7 @@ public static class ConfigChanges
     }
 }
 
-/// <summary>What IncrementalAlterConfigs does with a key (KIP-339), with the numbers of the request.</summary>
+/// <summary>An IncrementalAlterConfigs operation (KIP-339). The numeric values are those of the request.</summary>
 public enum ConfigOperation : sbyte
 {
     Set = 0,

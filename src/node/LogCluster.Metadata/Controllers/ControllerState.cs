@@ -13,7 +13,9 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal sealed class ControllerState
 {
-    /// <summary>How many unclean elections are remembered: more than a person reads. Older ones are forgotten.</summary>
+    /// <summary>
+    /// The maximum number of unclean elections retained for logging, which is more than an operator reads. Older entries are discarded.
+    /// </summary>
     private const int UncleanElectionsMax = 1_000;
 
     private readonly ControllerDefaults _defaults;
@@ -32,10 +34,10 @@ internal sealed class ControllerState
 
     public BrokerSessions Sessions { get; } = new();
 
-    /// <summary>Gets the limit of a tenant each time it refuses something.</summary>
+    /// <summary>Called whenever a tenant limit rejects a request.</summary>
     public Action<TenantLimit>? LimitReport { get; init; }
 
-    /// <summary>What the brokers last reported for the partitions in doubt. Not in the log.</summary>
+    /// <summary>The log end offsets that brokers last reported, for elections after metadata loss. They are not persisted.</summary>
     public SurveyedLogEnds? LogEnds { get; set; }
 
     /// <summary>The offset of the next record.</summary>
@@ -93,12 +95,12 @@ internal sealed class ControllerState
         NextOffset = 0;
     }
 
-    /// <summary>Checks a broker's epoch; null when it is that of its registration (KIP-631).</summary>
+    /// <summary>Returns STALE_BROKER_EPOCH unless the epoch matches the broker's current registration (KIP-631); otherwise null.</summary>
     public ErrorCode? StaleEpoch(int broker, long epoch) =>
         Image.Brokers.TryGetValue(new NodeId(broker), out var registered) && registered.Epoch == epoch ? null : ErrorCode.StaleBrokerEpoch;
 }
 
-/// <summary>What the controller takes from the configuration of its node. The metadata may change these values while it runs.</summary>
+/// <summary>The node settings that the controller uses. Dynamic configuration may override them at runtime.</summary>
 /// <param name="ClusterId">The id of the controller's cluster.</param>
 public sealed record ControllerDefaults(NodeConfig Config, string ClusterId)
 {

@@ -11,22 +11,21 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides the requests that create, renew and expire delegation tokens (KIP-48, KIP-373). The handlers have checked how the caller logged
-/// in, and whether it may act for the owner. For one command.
+/// Decides the requests that create, renew and expire delegation tokens (KIP-48, KIP-373). The handlers have already checked the caller's
+/// authentication method and its permission to act for the owner. Each instance serves one command.
 /// </summary>
 public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, long wallClockMs)
 {
-    /// <summary>Every user may create tokens, and each stays in the metadata of all nodes.</summary>
+    /// <summary>The token limit per requester. Any user may create tokens, and each occupies metadata on every node.</summary>
     private const int TokensPerRequesterMax = 10_000;
 
     private const int PrincipalsLengthMax = 4_096;
 
-    /// <summary>The metadata.version of the cluster has records for tokens.</summary>
+    /// <summary>Whether the cluster's metadata.version supports delegation token records.</summary>
     public bool IsSupported { get; init; } = true;
 
     /// <summary>
-    /// Caches the fingerprint of each token. Any user can ask for a search, so it must not compute the HMAC of each token. An entry ends
-    /// with its record.
+    /// Caches a hash of each token's HMAC, because any user can trigger a search over all tokens. An entry lives as long as its record.
     /// </summary>
     private static readonly ConditionalWeakTable<DelegationTokenRecord, Fingerprint> Fingerprints = [];
 
@@ -40,7 +39,8 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     public static Principal OwnerOf(CreateDelegationTokenRequest request, Principal requester) =>
         request.OwnerPrincipalName is { Length: > 0 } name ? new(request.OwnerPrincipalType ?? "", name) : requester;
 
-    /// <param name="tokenId">From a secure source of random numbers.</param>
+    /// <summary>Creates a delegation token, and returns its HMAC and expiry times.</summary>
+    /// <param name="tokenId">The new token's id, from a secure random number generator.</param>
     public Decision<CreateDelegationTokenResponse> Create(CreateDelegationTokenRequest request, Principal requester, string tokenId)
     {
         if (_secretKey is null)
@@ -84,7 +84,7 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
         return new MetadataDecision<RenewDelegationTokenResponse>(new() { ExpiryTimestampMs = renewed.ExpirationTimestamp }, [renewed]);
     }
 
-    /// <summary>A negative period removes the token.</summary>
+    /// <summary>Sets a token to expire after the requested period. A negative period deletes it immediately.</summary>
     public Decision<ExpireDelegationTokenResponse> Expire(ExpireDelegationTokenRequest request, Principal caller, bool mayExpireAny)
     {
         var token = Find(request.Hmac);
@@ -100,8 +100,8 @@ public sealed class DelegationTokens(CredentialsImage image, NodeConfig config, 
     }
 
     /// <summary>
-    /// Finds the token with this HMAC. Null for an unknown HMAC. It compares hashes, so its time does not show how much of the HMAC was
-    /// right.
+    /// Finds the token with this HMAC; null if there is none. It compares hashes, so its timing does not reveal how much of the HMAC
+    /// matched.
     /// </summary>
     public DelegationTokenRecord? Find(ReadOnlyMemory<byte> hmac)
     {

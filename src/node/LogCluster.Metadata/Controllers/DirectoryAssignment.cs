@@ -55,7 +55,7 @@ internal sealed class DirectoryAssignment(ControllerState state)
             return ErrorCode.RequestTimedOut;
         if (IsOnNewDisk(broker.Id, partition) && directory != DirectoryIds.Unassigned)
             return ErrorCode.None;
-        // A failed replica keeps its place while no other can take over.
+        // A failed replica stays in the ISR while no other replica can take over.
         if (
             directory == DirectoryIds.Lost
             && !partition.InSyncReplicas.Any(other => other != broker.Id && _view.CanLead(other, partition.DirectoryOf(other)))
@@ -67,7 +67,7 @@ internal sealed class DirectoryAssignment(ControllerState state)
         {
             Election = view.ElectionFor(topic),
             AssignedDirectory = (broker.Id, directory),
-            // Its log may be copied again, so it is no eligible leader: the controller would wait for it and elect no other replica.
+            // Its log may be recopied, so it must not be an eligible leader: the controller would wait for it and elect no other replica.
             UncleanReplica = isOnline ? NodeId.None : broker.Id,
             InSyncReplicas = isOnline ? partition.InSyncReplicas : [.. partition.InSyncReplicas.Where(replica => replica != broker.Id)],
         }.Build();
@@ -77,9 +77,9 @@ internal sealed class DirectoryAssignment(ControllerState state)
     }
 
     /// <summary>
-    /// True for a replica whose disk was replaced while other replicas may have its records. The partition keeps the old directory, which
-    /// prevents the replica from leading, until it is in sync again. A broker that only moved the log says so first, by withdrawing the
-    /// directory.
+    /// Returns whether a replica's disk was replaced while other replicas may have its records. The partition retains the old directory id,
+    /// which prevents the replica from leading until it is in sync again. A broker that only moved the log first reports its directory as
+    /// unassigned.
     /// </summary>
     private bool IsOnNewDisk(NodeId broker, PartitionImage partition) =>
         partition.Replicas.Length > 1 && _view.HasLost(broker, partition.DirectoryOf(broker));

@@ -68,7 +68,10 @@ internal static class ElectionByLogs
     }
 }
 
-/// <summary>The result of one survey. A report counts only until its broker registers again, perhaps with another log. Immutable.</summary>
+/// <summary>
+/// The log end offsets collected in one survey. A report is valid only until its broker registers again, possibly with another log.
+/// Immutable.
+/// </summary>
 /// <param name="surveyed">The survey asked the active brokers of this image.</param>
 internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<ReplicaLogEnd> ends)
 {

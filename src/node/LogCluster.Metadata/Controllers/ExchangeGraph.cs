@@ -5,14 +5,12 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>
-/// The exchanges, their targets and their sources while one request changes them. It keeps records from going round in a circle.
-/// </summary>
+/// <summary>Validates the graph of exchanges, targets and sources while one request changes it, to prevent routing cycles.</summary>
 internal sealed class ExchangeGraph(MetadataImage image)
 {
     private readonly Dictionary<string, List<string>> _added = new(StringComparer.Ordinal);
 
-    /// <summary>The exchanges that copy each topic. Only a request about an exchange collects them.</summary>
+    /// <summary>The exchanges that use each topic as their source. Built lazily, so only requests about exchanges pay for it.</summary>
     private ILookup<string?, string> Readers =>
         field ??= image
             .Configs.Keys.Where(resource => image.SourceOf(resource) is not null)
@@ -51,7 +49,7 @@ internal sealed class ExchangeGraph(MetadataImage image)
             return Invalid($"That would be a cycle: records for {circular} would come back to {topic}.");
         if (image.FindTopic(topic) is null && ExchangeSource.Parse(values.GetValueOrDefault(ExchangeSource.Key)) is { } source)
         {
-            // The search continues from where the targets have led.
+            // Reuse the visited set, so that the search includes everything reachable from the targets.
             if (Reaches(topic, source.Topic, seen))
                 return Invalid($"That would be a cycle: records from the source {source.Topic} would come back to it.");
             Connect(source.Topic, [topic]);

@@ -13,8 +13,8 @@ public static class FeatureLevels
     public const string MetadataVersionName = MetadataVersions.FeatureName;
 
     /// <summary>
-    /// The feature for voters that can change. It is not part of the metadata: the voters of the quorum define it. It is 0 where the
-    /// configuration lists the voters (KIP-853).
+    /// The feature that enables dynamic voters (KIP-853). The quorum's voter set stores its level, not the metadata image. It is 0 with
+    /// statically configured voters.
     /// </summary>
     public const string KRaftVersionName = "kraft.version";
 
@@ -26,13 +26,13 @@ public static class FeatureLevels
 
     public const short TransactionVersionMax = 2;
 
-    /// <summary>Level 1 has the consumer groups of KIP-848.</summary>
+    /// <summary>The feature whose level 1 enables the consumer group protocol (KIP-848).</summary>
     public const string GroupVersionName = "group.version";
 
-    /// <summary>Level 1 has the streams groups of KIP-1071.</summary>
+    /// <summary>The feature whose level 1 enables streams groups (KIP-1071).</summary>
     public const string StreamsVersionName = "streams.version";
 
-    /// <summary>Level 1 has the share groups of KIP-932, level 2 also their dead letters (KIP-1191).</summary>
+    /// <summary>The feature whose level 1 enables share groups (KIP-932). Level 2 adds their dead-letter queues (KIP-1191).</summary>
     public const string ShareVersionName = "share.version";
 
     public const short DeadLettersShareVersion = 2;
@@ -40,8 +40,7 @@ public static class FeatureLevels
     public const short KRaftVersionMax = 1;
 
     /// <summary>
-    /// Checks the feature levels of a cluster. Null if a node can work in a cluster with these levels; otherwise the failure that ends the
-    /// node.
+    /// Returns the exception that terminates this node if it does not support the cluster's feature levels; otherwise null.
     /// </summary>
     public static FeatureLevelException? FaultOf(IEnumerable<KeyValuePair<string, short>> levels)
     {
@@ -121,8 +120,7 @@ public static class FeatureLevels
     }
 
     /// <summary>
-    /// Checks that a feature level and a metadata.version fit together. Null if a cluster of this metadata.version can have the level;
-    /// otherwise the end of a sentence.
+    /// Describes the metadata.version that a feature level requires, as the end of a sentence; null if the requirement is met.
     /// </summary>
     public static string? UnmetNeedOf(string feature, short level, short metadataVersion) =>
         feature == ClusterView.EligibleLeaderReplicas && level > 0 && metadataVersion < MetadataVersions.EligibleLeaders
@@ -130,7 +128,7 @@ public static class FeatureLevels
             : null;
 }
 
-/// <summary>Ends a node that must not take part in a cluster with such feature levels. The message names them, and the way out.</summary>
+/// <summary>Terminates a node that does not support its cluster's feature levels. The message names the levels and the remedy.</summary>
 public sealed class FeatureLevelException(string message) : IOException(message);
 
 /// <summary>
@@ -160,7 +158,7 @@ internal static class BootstrapRecords
             );
         }
 
-        // A new cluster has no older release to go back to.
+        // A new cluster has no older release to roll back to.
         var withOwnLevel = given.Select(record =>
             record is FeatureLevelRecord { Name: FeatureLevels.MetadataVersionName } version
                 ? FeatureLevels.RecordOfOwn(SupportedFeatures.Own.Max, version.FeatureLevel)

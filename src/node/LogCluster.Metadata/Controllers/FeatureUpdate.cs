@@ -96,8 +96,8 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
     }
 
     /// <summary>
-    /// Every registered node must support the level. A node does not support a feature that it does not list. Level 0 means that the
-    /// feature is unused.
+    /// Returns an error if any other registered node does not support the level. An unlisted feature is unsupported. Level 0 disables a
+    /// feature, and is always accepted.
     /// </summary>
     private string? FaultOfOtherNodes(string feature, short level)
     {

@@ -5,8 +5,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// What the controller decides on a request: the response, and the metadata records that carry it out. It converts to the
-/// <see cref="Decision{TReply}"/> that the host expects.
+/// The result of a controller command: the response and the metadata records to append. It converts to the <see cref="Decision{TReply}"/>
+/// that the host expects.
 /// </summary>
 internal readonly record struct MetadataDecision<TResponse>(TResponse Response, IReadOnlyList<IMetadataRecord> Records)
 {

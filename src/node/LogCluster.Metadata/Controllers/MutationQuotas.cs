@@ -6,11 +6,11 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Limits how many partitions a client creates and deletes (KIP-599). A client earns its rate up to a window's worth, and one topic may put
-/// it into debt, so that no topic is too large. Derived state of the active controller, and of a node that creates topics for
-/// clients in its own name. Not thread-safe.
+/// Limits the rate at which a client creates and deletes partitions (KIP-599), with a token bucket that holds one quota window. A single
+/// topic may overdraw the bucket, so no topic is too large. This state is not persisted. The active controller uses it, as does a node that
+/// creates topics for clients with its own identity. Not thread-safe.
 /// </summary>
-/// <param name="present">The metadata, the settings and the monotonic time, as they are now.</param>
+/// <param name="present">Returns the current metadata, settings and monotonic time.</param>
 public sealed class MutationQuotas(Func<(MetadataImage Image, NodeConfig Config, long MonotonicMs)> present)
 {
     private readonly QuotaAccounts<MutationAllowance.Account> _accounts = new(
@@ -18,10 +18,10 @@ public sealed class MutationQuotas(Func<(MetadataImage Image, NodeConfig Config,
         (account, monotonicMs) => account.FullAtMs <= monotonicMs
     );
 
-    /// <summary>Charges so many partitions. False if the client is in debt, and must try again later.</summary>
+    /// <summary>Charges partition mutations to a client. Returns false if its quota is overdrawn and it must retry later.</summary>
     public bool TrySpend(QuotaEntity client, int partitions) => Open(new(client, Retries: true))?.Spend(partitions) is null;
 
-    /// <summary>Returns how many partitions a request may create or delete; null for a request without a quota.</summary>
+    /// <summary>Returns the allowance to which a request charges its partition mutations; null if no quota applies.</summary>
     internal MutationAllowance? Open(MutatingClient? client)
     {
         var (image, config, monotonicMs) = present();
@@ -35,11 +35,13 @@ public sealed class MutationQuotas(Func<(MetadataImage Image, NodeConfig Config,
 }
 
 /// <summary>The user and the client id of a request that creates or deletes partitions.</summary>
-/// <param name="Retries">Its version knows THROTTLING_QUOTA_EXCEEDED. An older request succeeds, and its client waits afterwards.</param>
+/// <param name="Retries">
+/// Whether the request version supports THROTTLING_QUOTA_EXCEEDED. An older request succeeds, and its client is throttled afterwards.
+/// </param>
 public sealed record MutatingClient(QuotaEntity Entity, bool Retries);
 
-/// <summary>The quota of one request.</summary>
-/// <param name="windowEndMs">A client whose account is not full again by then is in debt.</param>
+/// <summary>Charges one request's partition mutations to its client's token bucket.</summary>
+/// <param name="windowEndMs">The end of the quota window. A bucket that is not refilled by then is overdrawn.</param>
 internal sealed class MutationAllowance(MutationAllowance.Account account, double windowEndMs, bool retries)
 {
     private static readonly Fault Exceeded = new(ErrorCode.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.");

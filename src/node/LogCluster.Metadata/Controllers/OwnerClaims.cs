@@ -12,7 +12,10 @@ namespace LogCluster.Metadata.Controllers;
 /// <param name="owner">Null claims nothing.</param>
 internal sealed class OwnerClaims(Caller? owner)
 {
-    /// <summary>The record of a setting that changes from <paramref name="old"/>; either value may be missing.</summary>
+    /// <summary>
+    /// Builds the record for a setting that changes from <paramref name="old"/>, and claims ownership of the topics that it adds. Either
+    /// value may be null.
+    /// </summary>
     public ConfigRecord Change(ConfigResource resource, string key, string? old, string? value)
     {
         var added =
@@ -25,8 +28,10 @@ internal sealed class OwnerClaims(Caller? owner)
         return Claim(resource.ToRecord(key, value), StandingWork.TopicsOf(key, added));
     }
 
-    /// <summary>A caller takes work over by naming it again. Null if it names nothing of another owner.</summary>
-    /// <param name="named">The value that it has set or appended, which has left the setting as it is.</param>
+    /// <summary>
+    /// Builds the record that transfers ownership to a caller that repeats an existing value; null if no ownership changes.
+    /// </summary>
+    /// <param name="named">The value that the caller set or appended without changing the setting.</param>
     public ConfigRecord? TakeOver(MetadataImage image, ConfigResource resource, string key, string? named)
     {
         var owners = image.Owners.Of(resource);

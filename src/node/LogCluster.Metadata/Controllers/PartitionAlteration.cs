@@ -98,7 +98,8 @@ internal sealed class PartitionAlteration(ControllerState state)
     }
 
     /// <summary>
-    /// A leader that recovers from an unclean election is alone in the ISR. A leader that has recovered cannot start again.
+    /// Validates a requested leader recovery state. A recovering leader must be the only ISR member, and a recovered leader cannot return
+    /// to recovering.
     /// </summary>
     private static bool IsValidRecovery(PartitionImage partition, sbyte recovery, int inSyncCount) =>
         recovery == LeaderRecovery.Recovered

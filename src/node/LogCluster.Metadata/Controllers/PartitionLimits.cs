@@ -4,14 +4,14 @@ using LogCluster.Metadata.Images;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>Keeps the partitions that one request creates within the limits of their tenants.</summary>
-/// <param name="report">Gets each refusal.</param>
+/// <summary>Enforces tenant partition limits for one request.</summary>
+/// <param name="report">Called for each rejection.</param>
 internal sealed class PartitionLimits(MetadataImage image, Action<TenantLimit>? report)
 {
-    /// <summary>By tenant, with the partitions that the request has added so far.</summary>
+    /// <summary>The partition count of each tenant, including the partitions that this request has added so far.</summary>
     private readonly Dictionary<string, long> _counts = new(StringComparer.Ordinal);
 
-    /// <summary>Null if the topic may get so many further partitions.</summary>
+    /// <summary>Returns an error if adding this many partitions would exceed the limit of the topic's tenant; otherwise null.</summary>
     public Fault? Check(string topic, int count)
     {
         if (image.Quotas.LimitFor(topic, LimitKeys.Partitions) is not { } limit)

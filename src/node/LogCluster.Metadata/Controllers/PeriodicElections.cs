@@ -12,7 +12,7 @@ namespace LogCluster.Metadata.Controllers;
 /// </summary>
 internal sealed class PeriodicElections(ControllerState state)
 {
-    /// <summary>The most elections of one turn. Kafka has the same limit.</summary>
+    /// <summary>The maximum number of elections per turn, as in Kafka.</summary>
     private static int ElectionsPerTurnMax => Knob.Of(1_000);
 
     /// <summary>The pause after a turn that left work to do.</summary>

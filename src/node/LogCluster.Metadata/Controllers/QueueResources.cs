@@ -5,31 +5,31 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// The topics and groups that belong to AMQP queues, and the changes that would lose or repeat their messages. A tool that treats all
-/// topics alike must not make those. Pure.
+/// Identifies the topics and groups that back AMQP queues, and rejects changes that would lose or duplicate their messages. This protects
+/// queues from tools that treat all topics alike. Pure.
 /// </summary>
 public static class QueueResources
 {
-    /// <summary>The setting of a topic or a group that has the id of its queue.</summary>
+    /// <summary>The topic or group setting that contains the id of the owning queue.</summary>
     public const string IdKey = "amqp.queue.id";
 
-    /// <summary>The id that every AMQP client has in quotas, and with which a node creates the topic of its queue.</summary>
+    /// <summary>The client id used for the quotas of all AMQP clients, and by a node when it creates a queue's topic.</summary>
     public const string ClientId = "amqp";
 
-    /// <summary>Ends the name of the topic and the group of a queue, so that Kafka's applications can have the name of the queue.</summary>
+    /// <summary>The name suffix of a queue's topic and group. It leaves the queue's own name available to Kafka applications.</summary>
     public const string NameSuffix = "-queue";
 
     private const string RetentionKey = "retention.ms";
     private const string RetentionBytesKey = "retention.bytes";
 
-    /// <summary>The settings that keep the guarantees of a queue, whatever the defaults of the cluster are.</summary>
+    /// <summary>The topic settings that a queue's guarantees require, regardless of the cluster defaults.</summary>
     public static IReadOnlyList<(string Key, string Value)> RequiredSettings { get; } =
     [
         ("cleanup.policy", "delete"),
         (RetentionKey, "-1"),
         (RetentionBytesKey, "-1"),
         ("flush.policy", "group"),
-        // A TTL counts from the arrival, whatever time a producer of Kafka has set.
+        // A TTL starts on arrival, regardless of the timestamp that a Kafka producer has set.
         ("message.timestamp.type", "LogAppendTime"),
         ("unclean.leader.election.enable", "false"),
     ];
@@ -37,7 +37,7 @@ public static class QueueResources
     /// <summary>The id of the queue that owns a topic or a group; null for any other.</summary>
     public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => QueueIdIn(image.ConfigsOf(resource));
 
-    /// <summary>The replicas of a queue's topic: those of the topology, and no fewer than any other topic gets.</summary>
+    /// <summary>Returns the replication factor for a queue's topic: that of the topology topic, but at least the cluster default.</summary>
     public static int ReplicationFactorIn(MetadataImage image, NodeConfig config) =>
         Math.Max(
             config.DefaultReplicationFactor,
@@ -46,14 +46,16 @@ public static class QueueResources
                 : Math.Min(config.Int(SystemTopic.AmqpTopology.ReplicationKey), image.Brokers.Count)
         );
 
-    /// <summary>INVALID_CONFIG if a client gives a new topic the id of a queue.</summary>
+    /// <summary>Returns INVALID_CONFIG if a client sets a queue id on a new topic; otherwise null.</summary>
     internal static Fault? FaultOfCreation(IReadOnlyDictionary<string, string> values) =>
         QueueIdIn(values) is null ? null : Invalid($"Only the declaration of an AMQP queue sets {IdKey}.");
 
     /// <summary>
-    /// INVALID_CONFIG if a client changes the id of a queue, or a setting that the queue needs. A setting that is wrong already may stay.
+    /// Returns INVALID_CONFIG if a client changes a queue id or a setting that the queue requires. An already incorrect value may remain.
     /// </summary>
-    /// <param name="namesRemovals">The request names each key that it removes. Only such a request can take a paused queue apart.</param>
+    /// <param name="namesRemovals">
+    /// Whether the request lists each key that it removes. Only such a request can detach a resource from a paused queue.
+    /// </param>
     internal static Fault? FaultOfChange(
         MetadataImage image,
         ConfigResource resource,

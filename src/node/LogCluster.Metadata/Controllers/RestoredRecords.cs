@@ -8,8 +8,9 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Chooses the metadata records of a backup that the controller appends for a restore. No API can set these: a credential without its
-/// password, or a setting with its former owner. A restore only adds, so it may be repeated, and newer values stay. Pure.
+/// Selects the metadata records of a backup that the controller appends during a restore. No client API can set them, for example a
+/// credential without its password, or a setting with its original owner. A restore only adds missing records, so it is repeatable and
+/// preserves newer values. Pure.
 /// </summary>
 internal static class RestoredRecords
 {

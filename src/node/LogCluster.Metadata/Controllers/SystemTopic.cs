@@ -136,7 +136,7 @@ public sealed class SystemTopic
     public Fault RepartitionFault =>
         new(Rejection ?? ErrorCode.InvalidPartitions, $"{Name} must keep its partition count, or the cluster loses track of {Contents}.");
 
-    /// <summary>What the topic stores, for error messages.</summary>
+    /// <summary>A description of the topic's contents, for error messages.</summary>
     private string Contents { get; }
 
     /// <summary>The prefix of the broker settings for partition count, replication factor and segment size.</summary>

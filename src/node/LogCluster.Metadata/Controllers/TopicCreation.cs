@@ -36,7 +36,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
             .Select(TopicNames.Normalize)
             .ToHashSet(StringComparer.Ordinal);
         var similar = wanted.Count == 0 ? [] : _image.Topics.Keys.Where(name => wanted.Contains(TopicNames.Normalize(name)));
-        // An ordinary topic must not take the place of a system topic that does not exist yet.
+        // An ordinary topic's name must not collide with a system topic that does not exist yet.
         foreach (
             var name in similar.Concat(
                 SystemTopic.All.Select(topic => topic.Name).Where(name => SystemTopic.Find(name, _image) is not null)
@@ -202,7 +202,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         };
     }
 
-    /// <summary>The validated values. As in Kafka, the last one counts if a key occurs twice.</summary>
+    /// <summary>Returns a topic's configuration overrides. As in Kafka, the last value of a repeated key applies.</summary>
     private static ImmutableSortedDictionary<string, string> OverridesOf(CreateTopicsRequest.CreatableTopic topic)
     {
         var overrides = TopicConfigs.NoOverrides.ToBuilder();
@@ -221,7 +221,7 @@ internal sealed class TopicCreation(ControllerState state, Random random, Mutati
         return new CreateTopicsResponse.CreatableTopicConfigs
         {
             Name = definition.Name,
-            // As in Kafka, with the blanks that the request had.
+            // As in Kafka, return the value with the request's whitespace.
             Value = overrides.GetValueOrDefault(definition.Name) ?? value.Value,
             ConfigSource = (sbyte)value.Source,
             IsSensitive = definition.IsSensitive,

@@ -6,8 +6,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Decides DeleteTopics: by name, or by id since version 6 (KIP-516). A topic that the request names twice stays, because the intention is
-/// unclear. That includes a topic named once by id and once by name.
+/// Decides DeleteTopics, by name or, since version 6, by id (KIP-516). A topic that the request lists twice is not deleted, because the
+/// intent is unclear. That includes a topic listed once by id and once by name.
 /// </summary>
 internal sealed class TopicDeletion(MetadataImage image, MutationAllowance? allowance)
 {

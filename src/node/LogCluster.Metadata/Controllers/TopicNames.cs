@@ -27,7 +27,10 @@ public static class TopicNames
                 + $"'{Excerpt.Of(name)}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'";
     }
 
-    /// <summary>Names that differ only in '.' and '_' would share a metric name, so Kafka permits only one of them.</summary>
+    /// <summary>
+    /// Normalizes a name for collision checks. Names that differ only in '.' and '_' would share a metric name, so Kafka permits only one
+    /// of them.
+    /// </summary>
     public static string Normalize(string name) => name.Replace('.', '_');
 
     public static bool CanCollide(string name) =>

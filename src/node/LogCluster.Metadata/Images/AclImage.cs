@@ -20,10 +20,10 @@ public sealed class AclImage
 
     public AmqpCatalog Catalog { get; }
 
-    /// <summary>Built at its first use, so a replay of many records builds it once.</summary>
+    /// <summary>The ACL set used for authorization. It is built lazily, so replaying many records builds it only once.</summary>
     public AclSet Set => _set.Value;
 
-    /// <summary>Returns itself for a record of another kind.</summary>
+    /// <summary>Returns the image with an ACL or catalog record applied. Other records leave it unchanged.</summary>
     public AclImage With(IMetadataRecord record) =>
         record switch
         {
@@ -37,7 +37,7 @@ public sealed class AclImage
             _ => this,
         };
 
-    /// <summary>The records for a snapshot.</summary>
+    /// <summary>Returns the records that recreate these ACLs and catalog entries in a snapshot.</summary>
     public IEnumerable<IMetadataRecord> Records() =>
         ById.Select(entry => RecordOf(entry.Key, entry.Value)).Concat<IMetadataRecord>(Catalog.Entries.Select(entry => entry.ToRecord()));
 

@@ -79,7 +79,7 @@ public enum CatalogKind
     /// <summary>The patterns of a user in a virtual host, in the order of <see cref="PermissionKind"/>.</summary>
     Permission,
 
-    /// <summary>The routing key patterns of a user for the named topic exchange, in the same order.</summary>
+    /// <summary>A user's routing key patterns for the named topic exchange, in the order of <c>PermissionKind</c>.</summary>
     TopicPermission,
 
     /// <summary>The named limit of a user or a virtual host.</summary>

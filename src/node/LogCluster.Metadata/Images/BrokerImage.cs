@@ -26,10 +26,10 @@ public sealed record BrokerImage(
     /// </summary>
     public const string SchemaRegistryFeature = "logcluster.schema.registry";
 
-    /// <summary>The broker asked to shut down, and its leadership is moving to others (KIP-841).</summary>
+    /// <summary>Whether the broker has requested a controlled shutdown, which moves its leaderships to other brokers (KIP-841).</summary>
     public bool IsInControlledShutdown { get; init; }
 
-    /// <summary>The features that it supports (KIP-584).</summary>
+    /// <summary>The feature version ranges that the broker supports (KIP-584).</summary>
     public ImmutableSortedDictionary<string, FeatureRange> Features { get; init; } = FeatureRange.None;
 
     /// <summary>Directories that take no new replicas (KIP-1066).</summary>
@@ -38,7 +38,7 @@ public sealed record BrokerImage(
     /// <summary>True when the broker may lead partitions and join the ISR.</summary>
     public bool IsActive => !IsFenced && !IsInControlledShutdown;
 
-    /// <summary>A record that changes this registration. Each default leaves its field as it is.</summary>
+    /// <summary>Builds a record that changes this registration. An omitted argument leaves its field unchanged.</summary>
     internal BrokerRegistrationChangeRecord ChangeRecord(
         sbyte fenced = 0,
         sbyte inControlledShutdown = 0,
@@ -144,7 +144,9 @@ internal static class BrokerChanges
             CordonedLogDirectories = [.. record.CordonedLogDirs ?? []],
         };
 
-    /// <summary>Some values leave a field unchanged: 0 in the flags, an empty list of directories, null for the cordoned ones.</summary>
+    /// <summary>
+    /// Applies a registration change. A field is unchanged if its flag is 0, the directory list is empty, or the cordoned list is null.
+    /// </summary>
     private static BrokerImage Merge(BrokerImage old, BrokerRegistrationChangeRecord change) =>
         old with
         {

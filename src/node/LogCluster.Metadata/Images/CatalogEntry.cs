@@ -10,7 +10,10 @@ public sealed class CatalogEntry(CatalogKey key, params IReadOnlyList<string> va
     /// <summary>The pattern that matches every name.</summary>
     public const string AnyName = ".*";
 
-    /// <summary>Suffices for a hundred unanchored alternatives on a name of the maximum length, and takes a few milliseconds.</summary>
+    /// <summary>
+    /// The step limit for one pattern match. It allows a hundred unanchored alternatives on a maximum-length name, and takes a few
+    /// milliseconds.
+    /// </summary>
     private const int StepsMax = 250_000;
 
     private const int RememberedMatchesMax = 16;
@@ -25,7 +28,7 @@ public sealed class CatalogEntry(CatalogKey key, params IReadOnlyList<string> va
     private BoundedRegex?[] Patterns =>
         field ??= [.. values.Select(text => BoundedRegex.TryParse(Expand(text), out var regex, out _) ? regex : null)];
 
-    /// <summary>Recent matches by hash, because every publish and delivery is authorized.</summary>
+    /// <summary>A small hash-indexed cache of successful matches, because every publish and delivery is authorized.</summary>
     private Tuple<PermissionKind, string>?[] RecentMatches => field ??= new Tuple<PermissionKind, string>?[RememberedMatchesMax];
 
     public static CatalogEntry Removal(CatalogKey key) => new(key) { IsRemoval = true };

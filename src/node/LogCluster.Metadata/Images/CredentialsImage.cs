@@ -25,12 +25,12 @@ public sealed record CredentialsImage
     public byte[]? RabbitHashOf(string user) =>
         Of(user).Values.ToList() is [var first, ..] all && all.TrueForAll(one => one.RabbitHash is [_, ..]) ? first.RabbitHash : null;
 
-    /// <summary>The secret of a token; in Base64 it is the password. No record has it.</summary>
+    /// <summary>Computes a delegation token's HMAC, whose Base64 form is the token's password. It is never stored in a record.</summary>
     /// <param name="secretKey"><c>delegation.token.secret.key</c></param>
     public static byte[] HmacOf(string tokenId, string secretKey) =>
         HMACSHA512.HashData(Encoding.UTF8.GetBytes(secretKey), Encoding.UTF8.GetBytes(tokenId));
 
-    /// <summary>Returns itself for a record of another kind.</summary>
+    /// <summary>Returns the image with a SCRAM credential or delegation token record applied. Other records leave it unchanged.</summary>
     public CredentialsImage With(IMetadataRecord record) =>
         record switch
         {
@@ -51,7 +51,7 @@ public sealed record CredentialsImage
             _ => this,
         };
 
-    /// <summary>The records for a snapshot.</summary>
+    /// <summary>Returns the records that recreate these credentials and tokens in a snapshot.</summary>
     public IEnumerable<IMetadataRecord> Records() =>
         [.. from user in Users from credential in user.Value select RecordOf(user.Key, credential.Key, credential.Value), .. Tokens.Values];
 

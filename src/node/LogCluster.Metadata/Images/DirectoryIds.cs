@@ -30,7 +30,7 @@ public static class DirectoryIds
             _ => Unassigned,
         };
 
-    /// <summary>Says whether a replica in this directory can work. False for a directory that the broker has lost.</summary>
+    /// <summary>Returns whether a replica's directory counts as online, given the broker's online directories.</summary>
     public static bool IsOnline(Uuid id, ImmutableArray<Uuid> online) =>
         id == Unassigned || id == Migrating || (id != Lost && (online.IsEmpty || online.Contains(id)));
 }

@@ -64,7 +64,7 @@ public sealed record MetadataImage
 
     public OwnerImage Owners { get; init; } = OwnerImage.Empty;
 
-    /// <summary>The newest level before the cluster has one.</summary>
+    /// <summary>The cluster's metadata.version; the newest level if none has been set yet.</summary>
     public short MetadataVersion => Features.GetValueOrDefault(MetadataVersions.FeatureName, MetadataVersions.Newest);
 
     /// <summary>Whether any registered broker runs the schema registry, including brokers that are down.</summary>
@@ -72,7 +72,7 @@ public sealed record MetadataImage
 
     public TopicImage? FindTopic(string name) => Topics.GetValueOrDefault(name);
 
-    /// <summary>The topics with the prefix of a tenant. It looks at all topics.</summary>
+    /// <summary>Returns the topics that have a tenant's prefix. It scans all topics.</summary>
     public IEnumerable<TopicImage> TopicsOf(string tenant)
     {
         var prefix = Tenants.PrefixOf(tenant);
@@ -82,13 +82,13 @@ public sealed record MetadataImage
     public TopicImage? FindTopic(Uuid id) => TopicNamesById.TryGetValue(id, out var name) ? Topics[name] : null;
 
     /// <summary>
-    /// The leader of a partition as clients may know it: none while it is fenced. A leader that was alone in the ISR stays leader while it
-    /// restarts, but the list of brokers lacks it. Some clients then look for it only minutes later.
+    /// Returns the leader to report to clients: none while it is fenced. A sole ISR member remains leader during a restart, but is missing
+    /// from the broker list. Some clients would then take minutes to look it up again.
     /// </summary>
     public NodeId LeaderForClients(PartitionImage partition) =>
         Brokers.TryGetValue(partition.Leader, out var broker) && !broker.IsFenced ? partition.Leader : NodeId.None;
 
-    /// <summary>The replicas of a partition whose broker is away, or whose log directory has failed.</summary>
+    /// <summary>Returns the replicas whose broker is fenced or unregistered, or whose log directory has failed.</summary>
     public IEnumerable<NodeId> OfflineReplicas(PartitionImage partition) =>
         partition.Replicas.Where(replica =>
             !Brokers.TryGetValue(replica, out var broker)
@@ -105,14 +105,16 @@ public sealed record MetadataImage
     public ExchangeSource? SourceOf(ConfigResource resource) =>
         ExchangeSource.Parse(ConfigsOf(resource).GetValueOrDefault(ExchangeSource.Key));
 
-    /// <summary>Whether an operator has stopped the consumers of a group.</summary>
+    /// <summary>Returns whether an operator has paused a group's consumers.</summary>
     public bool IsHeld(string groupId) =>
         ConfigsOf(new(ConfigResource.GroupType, groupId)).TryGetValue(GroupSample.HeldKey, out var text) && bool.Parse(text);
 
     /// <summary>True for a topic that clients must not see yet, because a restore is still filling it.</summary>
     public bool IsRestoring(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(RestoreIncompleteKey);
 
-    /// <summary>The point from which a topic was restored; null for any other topic, and once an operator has released it.</summary>
+    /// <summary>
+    /// Returns the restore point that a topic was restored from; null for other topics, and after an operator has resumed its retention.
+    /// </summary>
     public string? RestoreSourceOf(string topic) => ConfigsOf(ConfigResource.Topic(topic)).GetValueOrDefault(RestoreSourceKey);
 
     public bool IsExchange(string topic) => ConfigsOf(ConfigResource.Topic(topic)).ContainsKey(ExchangeSettings.TypeKey);
@@ -121,11 +123,13 @@ public sealed record MetadataImage
 /// <summary>A topic and its partitions by number. Immutable.</summary>
 public sealed record TopicImage(string Name, Uuid Id, ImmutableSortedDictionary<int, PartitionImage> Partitions)
 {
-    /// <summary>It was created automatically with the name of an AMQP queue's topic. That queue may adopt it while it is unused.</summary>
+    /// <summary>
+    /// Whether the topic was auto-created under the name of an AMQP queue's topic. That queue may adopt it while it is unused.
+    /// </summary>
     public bool IsPlaceholder { get; init; }
 }
 
-/// <summary>What a dynamic configuration value belongs to. The types are Kafka's.</summary>
+/// <summary>Identifies a resource with dynamic configuration, such as a topic or a broker. The type codes are Kafka's.</summary>
 public readonly record struct ConfigResource(sbyte Type, string Name) : IComparable<ConfigResource>
 {
     public const sbyte TopicType = 2;

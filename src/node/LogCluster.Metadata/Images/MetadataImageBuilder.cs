@@ -232,9 +232,12 @@ public sealed class MetadataImageBuilder
 /// <summary>Observes every partition that a record creates, changes or removes.</summary>
 internal interface IPartitionObserver
 {
-    /// <summary><paramref name="old"/> is null for a new partition, <paramref name="now"/> for a removed one.</summary>
+    /// <summary>
+    /// Called for each changed partition. <paramref name="old"/> is null for a new partition, and <paramref name="now"/> is null for a
+    /// deleted one.
+    /// </summary>
     void OnChanged(Uuid topicId, int partition, PartitionImage? old, PartitionImage? now);
 
-    /// <summary>The builder is empty again. Every later partition counts as new.</summary>
+    /// <summary>Called when the builder is reset. Every partition reported afterwards counts as new.</summary>
     void OnReset();
 }

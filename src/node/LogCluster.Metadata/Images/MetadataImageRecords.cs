@@ -16,10 +16,12 @@ public static class MetadataImageRecords
     /// <summary>The setting that names the directory of a cluster's backup.</summary>
     public const string BackupIdKey = "logcluster.backup.id";
 
-    /// <summary>More producer ids than a cluster can have given out after the last record that is known of it.</summary>
+    /// <summary>
+    /// The number of producer ids to skip after metadata loss. It exceeds anything that the lost records can have allocated.
+    /// </summary>
     public const long ProducerIdLeap = 1_000_000_000_000;
 
-    /// <summary>Creates the records lazily, because an image may be of any size.</summary>
+    /// <summary>Returns the snapshot records of an image. They are created lazily, because an image may be arbitrarily large.</summary>
     public static IEnumerable<IMetadataRecord> Of(MetadataImage image)
     {
         // Features come first, because they determine the record versions of the rest.
@@ -65,9 +67,9 @@ public static class MetadataImageRecords
     }
 
     /// <summary>
-    /// The changes that an image needs if later records are lost permanently. Brokers may still have the epochs and producer ids of those,
-    /// which must not come again. The ISR may be outdated, so each partition with so many replicas is in doubt
-    /// (<see cref="PartitionImage.IsInDoubt"/>).
+    /// Returns the records that make an image safe to use after later records were permanently lost. They advance epochs and producer ids
+    /// beyond any that brokers may still use. Because ISRs may be outdated, partitions with at least <c>replicasMin</c> replicas are marked
+    /// <see cref="PartitionImage.IsInDoubt"/>.
     /// </summary>
     public static IEnumerable<IMetadataRecord> AfterMetadataLoss(MetadataImage image, int replicasMin = 2)
     {

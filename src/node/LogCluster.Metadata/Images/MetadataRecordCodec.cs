@@ -20,7 +20,9 @@ public static class MetadataRecordCodec
         return writer.WrittenMemory.ToArray();
     }
 
-    /// <summary>Fails the node when a committed record cannot be read, because its state would be wrong from then on.</summary>
+    /// <summary>
+    /// Decodes a metadata record. An unreadable record violates an invariant, because the node's state would be wrong from then on.
+    /// </summary>
     public static IMetadataRecord Read(ReadOnlyMemory<byte> value)
     {
         var record = MetadataRecordFrame.Read(value, out var version, out var error);
@@ -61,7 +63,7 @@ public static class MetadataRecordCodec
             _ => 0,
         };
 
-    /// <summary>The lowest version that has the fields, as in Kafka.</summary>
+    /// <summary>Returns the lowest record version that contains the fields that are set, as in Kafka.</summary>
     private static short VersionOf(BrokerRegistrationChangeRecord change) =>
         change.CordonedLogDirs is not null ? (short)3
         : change.LogDirs.Count > 0 ? (short)2

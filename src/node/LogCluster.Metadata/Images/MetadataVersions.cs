@@ -3,7 +3,9 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>The levels of <c>metadata.version</c> (KIP-778): all that Kafka 4.4 supports, and the first one with each ability.</summary>
+/// <summary>
+/// The <c>metadata.version</c> levels that Kafka 4.4 supports (KIP-778). The constants give the first level with each capability.
+/// </summary>
 public static class MetadataVersions
 {
     public const string FeatureName = "metadata.version";
@@ -37,8 +39,8 @@ public static class MetadataVersions
     }
 
     /// <summary>
-    /// Checks that the cluster's metadata.version allows something. Null if the cluster has this level; otherwise UNSUPPORTED_VERSION with
-    /// the way out.
+    /// Returns UNSUPPORTED_VERSION, with upgrade instructions, if the cluster's metadata.version is below the required level; otherwise
+    /// null.
     /// </summary>
     public static Fault? Require(this MetadataImage image, short level, string ability) =>
         image.MetadataVersion >= level

@@ -5,8 +5,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// The owners of all <see cref="StandingWork"/>. They travel in a tagged field of the record of their setting, which Kafka and older nodes
-/// skip. Immutable.
+/// The principals that own <see cref="StandingWork"/>, such as bindings and dead-lettering. Each owner is stored in a tagged field of the
+/// setting's record, which Kafka and older nodes ignore. Immutable.
 /// </summary>
 public sealed class OwnerImage
 {
@@ -16,7 +16,7 @@ public sealed class OwnerImage
 
     public static OwnerImage Empty { get; } = new([]);
 
-    /// <summary>The owners of an exchange or a group, by the topics that its settings name. A topic may have none.</summary>
+    /// <summary>Returns the owner for each topic that an exchange's or group's settings refer to. A topic may have no owner.</summary>
     public ImmutableDictionary<string, Caller> Of(ConfigResource resource) => _owners.GetValueOrDefault(resource, []);
 
     /// <summary>Adds the owners of a record, and forgets those of topics that no setting names any more.</summary>

@@ -27,10 +27,10 @@ public sealed record PartitionImage
 
     public required LeaderEpoch LeaderEpoch { get; init; }
 
-    /// <summary>Grows by one with every change of the partition.</summary>
+    /// <summary>The version of the partition's metadata, incremented by every change.</summary>
     public required int PartitionEpoch { get; init; }
 
-    /// <summary>See <see cref="LeaderRecovery"/>.</summary>
+    /// <summary>Whether the leader is still recovering from an unclean election; one of the <see cref="LeaderRecovery"/> values.</summary>
     public sbyte LeaderRecoveryState { get; init; }
 
     /// <summary>True while a reassignment is in progress (KIP-455).</summary>
@@ -40,7 +40,7 @@ public sealed record PartitionImage
     public int ReplicationFactor => Replicas.Length - RemovingReplicas.Length;
 
     /// <summary>
-    /// True after metadata was lost, while nothing says which replicas have all records. The replica with the most complete log then leads.
+    /// Whether it is unknown, after metadata loss, which replicas have all records. The replica with the most complete log is then elected.
     /// </summary>
     public bool IsInDoubt =>
         Leader == NodeId.None
@@ -103,7 +103,9 @@ internal static class PartitionChanges
             LeaderRecoveryState = record.LeaderRecoveryState,
         };
 
-    /// <summary>A record that names a leader starts a new leader epoch, even when the leader stays the same.</summary>
+    /// <summary>
+    /// Applies a change record to a partition. A record that specifies a leader increments the leader epoch, even for the same leader.
+    /// </summary>
     public static PartitionImage Merge(PartitionImage old, PartitionChangeRecord change) =>
         old with
         {

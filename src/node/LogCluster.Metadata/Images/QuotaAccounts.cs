@@ -4,11 +4,13 @@ using LogCluster.Core.Security;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// Tracks quota usage. Clients share an account if they have the same values for the parts of a quota's entity. Clients choose their
-/// ids, so the accounts have a limit: beyond it all newcomers under one quota share one. Thread-safe, and it takes a lock only to add
-/// or remove accounts. The caller guards each account.
+/// Tracks quota usage in accounts. Clients share an account if they match in every component of the quota's entity. Clients choose their
+/// ids, so the number of accounts is limited: beyond the limit, new clients of a quota share an overflow account. Thread-safe; it locks
+/// only to add or remove accounts. The caller synchronizes access to each account.
 /// </summary>
-/// <param name="isIdle">Whether a new account would be as good at this time, in ms.</param>
+/// <param name="isIdle">
+/// Returns whether an account equals a new one at the given monotonic time in milliseconds, so it can be removed.
+/// </param>
 public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, long, bool> isIdle)
 {
     private const int AccountsMax = 20_000;
@@ -46,7 +48,9 @@ public sealed class QuotaAccounts<TAccount>(Func<TAccount> open, Func<TAccount, 
         }
     }
 
-    /// <summary>A client that returns at this very moment may have one request counted in the account that goes.</summary>
+    /// <summary>
+    /// Removes idle accounts. A client that becomes active concurrently may have one request charged to the removed account.
+    /// </summary>
     private void Sweep(long monotonicMs)
     {
         lock (_lock)

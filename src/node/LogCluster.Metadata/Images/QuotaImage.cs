@@ -5,7 +5,7 @@ using LogCluster.Protocol.MetadataRecords;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>The quotas of clients, and which of them applies to whom. Immutable.</summary>
+/// <summary>Stores the client quotas, and resolves which quota applies to a client. Immutable.</summary>
 public sealed class QuotaImage
 {
     private const string Default = QuotaEntity.Default;
@@ -56,7 +56,7 @@ public sealed class QuotaImage
     public TenantLimit? LimitFor(string name, string key) =>
         !IsEmpty && Tenants.Of(name) is { } tenant && Find(new(tenant), key) is { } quota ? new(tenant, key, (long)quota.Rate) : null;
 
-    /// <summary>Returns itself for a record of another kind.</summary>
+    /// <summary>Returns the image with a client quota record applied. Other records leave it unchanged.</summary>
     public QuotaImage With(IMetadataRecord record)
     {
         if (record is not ClientQuotaRecord quota)
@@ -68,9 +68,10 @@ public sealed class QuotaImage
     public static QuotaEntity EntityOf(ClientQuotaRecord quota) =>
         QuotaEntity.Of(quota.Entity.Select(part => (part.EntityType, part.EntityName)));
 
-    /// <summary>The records for a snapshot.</summary>
+    /// <summary>Returns the records that recreate these quotas in a snapshot.</summary>
     public IEnumerable<IMetadataRecord> Records() => All.Select(quota => RecordOf(quota.Entity, quota.Key, quota.Rate));
 
+    /// <summary>Builds the record that sets or removes a quota.</summary>
     /// <param name="rate">Null removes the quota.</param>
     public static ClientQuotaRecord RecordOf(QuotaEntity entity, string key, double? rate) =>
         new()

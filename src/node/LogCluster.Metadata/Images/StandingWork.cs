@@ -5,14 +5,15 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// The rules for settings that make the cluster use other topics: the targets and the source of an exchange, and the dead-letter topic of
-/// a group. The caller that names such a topic owns that work, and needs the permissions for it as long as it runs (decision 0022).
+/// Defines the permissions for standing work: reads and writes that the cluster performs continuously because a setting names a topic.
+/// These settings are an exchange's targets and source, and a group's dead-letter topic. The caller that names the topic owns the work, and
+/// requires its permissions for as long as it runs (decision 0022).
 /// </summary>
 public static class StandingWork
 {
     internal const string DeadLetterKey = "errors.deadletterqueue.topic.name";
 
-    /// <summary>The topics that a setting names. Most settings name none.</summary>
+    /// <summary>Returns the topics that a setting makes the cluster read or write. Most settings have none.</summary>
     public static IEnumerable<string> TopicsOf(string key, string? value) =>
         key switch
         {
@@ -31,7 +32,10 @@ public static class StandingWork
             _ => PermissionsToDeliver(resource.Name, topic, source),
         };
 
-    /// <summary>A target gets the records of its exchange and of the source, so its owner must be allowed to read both.</summary>
+    /// <summary>
+    /// Returns the permissions required for delivery: WRITE on the target, and READ on the exchange and its source, whose records the
+    /// target receives.
+    /// </summary>
     public static IEnumerable<TopicPermission> PermissionsToDeliver(string exchange, string target, ExchangeSource? source)
     {
         yield return new(AclOperation.Write, target);
@@ -54,7 +58,10 @@ public static class StandingWork
             && !(before.ErrorsDeadletterqueueCopyRecordEnable && expires(before));
     }
 
-    /// <summary>A caller without a name owns nothing on an open cluster, or its work would stop when the cluster is secured.</summary>
+    /// <summary>
+    /// Returns the owner to record for a caller. An anonymous caller owns nothing on a cluster without an authorizer, because its work
+    /// would stop once the cluster is secured.
+    /// </summary>
     public static Caller? AsOwner(Caller? caller, bool hasAuthorizer) =>
         hasAuthorizer || caller?.Principal != Principal.Anonymous ? caller : null;
 }

@@ -30,7 +30,7 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
 
     public ClusterView WithUnfenced(NodeId broker) => this with { BeingUnfenced = broker };
 
-    /// <summary>Registered, not fenced and not shutting down.</summary>
+    /// <summary>Returns whether a broker is registered, unfenced and not shutting down.</summary>
     public bool IsActive(NodeId broker) =>
         !BeingFenced.Contains(broker)
         && Image.Brokers.TryGetValue(broker, out var registered)

@@ -34,8 +34,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     public (NodeId Broker, Uuid Directory)? AssignedDirectory { get; init; }
 
     /// <summary>
-    /// The change when a leader restarts that is alone in the ISR; null without any. After an unclean stop it leads in a new epoch
-    /// (KIP-101). If it may commit records alone, the last known leaders will lack them, so none of those may lead any more.
+    /// Builds the change for a restarted leader that is the only ISR member; null if nothing changes. After an unclean shutdown, it gets a
+    /// new leader epoch (KIP-101). If it can commit records alone, the last known leaders are cleared, because they will lack those
+    /// records.
     /// </summary>
     public static PartitionChangeRecord? Restart(ClusterView cluster, TopicImage topic, int index, bool isClean)
     {
@@ -68,8 +69,8 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     }
 
     /// <summary>
-    /// A replica that was in sync when the ISR fell below the minimum has every committed record, because nothing is committed below the
-    /// minimum.
+    /// Updates the eligible leader replicas. A replica that was in sync when the ISR fell below the minimum has every committed record,
+    /// because nothing is committed below the minimum.
     /// </summary>
     private void UpdateEligible()
     {
@@ -164,7 +165,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
             record.EligibleLeaderReplicas = Ids(_eligible);
     }
 
-    /// <summary>The last in-sync replica stays in the ISR, unless the cluster tracks it as an eligible leader.</summary>
+    /// <summary>
+    /// Writes the new ISR to the record. The last member remains in the ISR, unless the cluster tracks eligible leader replicas.
+    /// </summary>
     private void SetInSync(PartitionChangeRecord record)
     {
         var mayBeEmpty = cluster.TracksEligibleLeaders;
@@ -202,7 +205,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     }
 
     /// <summary>
-    /// The current leader, or the last one. Without a leader it is the only in-sync replica: the last leader left the ISR that way.
+    /// The current leader or, in a leaderless partition, the sole ISR member, which was the last leader; null if there is neither.
     /// </summary>
     private NodeId? LastLeader =>
         old.Leader != NodeId.None ? old.Leader
@@ -228,8 +231,8 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
         : cluster.DefaultDirectoryOf(replica);
 
     /// <summary>
-    /// A replica that joins the ISR, or leads after an unclean election, is in an online directory. If its old directory is gone, this
-    /// assigns a new one. Otherwise the broker could never lead its old partitions again.
+    /// Returns whether a replica requires a new directory assignment: it joins the ISR or wins an unclean election, but its old directory
+    /// is gone. Without a new assignment, the broker could never lead the partition again.
     /// </summary>
     private bool HasNewDirectory(NodeId replica) =>
         InSyncReplicas.Contains(replica)
@@ -277,9 +280,9 @@ internal enum Election
 internal readonly record struct CompletedReassignment(List<NodeId> Replicas, List<NodeId> InSync)
 {
     /// <summary>
-    /// Returns the partition's replicas once its reassignment can end. Null when no reassignment is in progress, or while the old
-    /// replicas are needed. As in Kafka, they are until the new ones are in sync; the ISR is then no smaller than before. A reassignment to
-    /// fewer replicas waits for all that stay.
+    /// Returns the final replicas and ISR once a reassignment can complete; null if none is in progress or the old replicas are still
+    /// required. As in Kafka, all new replicas must be in sync, so that the ISR does not shrink. Reducing the replication factor requires
+    /// all remaining replicas to be in sync.
     /// </summary>
     public static CompletedReassignment? Of(
         IReadOnlyList<NodeId> replicas,

@@ -94,7 +94,7 @@ internal sealed class PartitionIndex : IPartitionObserver
     }
 }
 
-/// <summary>The partitions that concern one broker.</summary>
+/// <summary>The index entry of one broker: its ISR and ELR memberships, and its leadership count.</summary>
 internal sealed class BrokerPartitions
 {
     public HashSet<TopicIdPartition> InSync { get; } = [];

@@ -11,13 +11,13 @@ namespace LogCluster.Metadata.Partitions;
 internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> records, int? recordsMax = null)
 {
     /// <summary>
-    /// The most records of one decision. Each has some 80 bytes, so the batch stays below one megabyte. Kafka has the same limit.
+    /// The maximum number of records per decision, as in Kafka. At about 80 bytes each, the batch stays below one megabyte.
     /// </summary>
     public const int RecordsMax = 10_000;
 
     /// <summary>
-    /// The limit of records in one decision. For work that the next decision continues. That decision may begin with a record of the
-    /// broker.
+    /// The record limit per decision for work that can continue in the next turn. It is at least 2, because a decision may begin with a
+    /// broker record.
     /// </summary>
     private static int RecordsPerTurnMax => Knob.Of(RecordsMax, min: 2);
 

@@ -36,10 +36,7 @@ internal sealed class ReplicaPlacer
         _firstRack = _racks.Count > 0 ? random.Next(_racks.Count) : 0;
     }
 
-    /// <summary>
-    /// Checks a replication factor against the brokers. Null when a partition with this replication factor can be placed; otherwise an
-    /// error in Kafka's words.
-    /// </summary>
+    /// <summary>Returns a Kafka-style error message if the brokers cannot satisfy a replication factor; otherwise null.</summary>
     public string? FaultOf(int factor)
     {
         if (factor <= 0)
