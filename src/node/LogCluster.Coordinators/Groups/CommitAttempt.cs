@@ -16,7 +16,9 @@ internal sealed record CommitAttempt(
 {
     public bool IsAnonymous => Epoch < 0 && MemberId.Length == 0 && InstanceId is null;
 
-    /// <summary>A client that is not a member may commit for a group that does not exist, which creates it.</summary>
+    /// <summary>
+    /// Checks whether the sender may commit offsets. A non-member may commit for a nonexistent group, which creates the group.
+    /// </summary>
     public ErrorCode Validate(Group? group, GroupDecisionBuilder decision)
     {
         var error = group?.ValidateCommit(this, decision.Settings) ?? (Epoch < 0 ? ErrorCode.None : ErrorCode.GroupIdNotFound);

@@ -5,7 +5,10 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
 
-/// <summary>A group of any kind, as offsets, listings and deletions see it. It belongs to the loop of its shard.</summary>
+/// <summary>
+/// The base class of all group types, with the operations that offset handling, listing and deletion require. It belongs to its shard's
+/// loop.
+/// </summary>
 internal abstract class Group(string id)
 {
     public string Id { get; } = id;
@@ -20,36 +23,43 @@ internal abstract class Group(string id)
 
     public abstract bool IsEmpty { get; }
 
-    /// <summary>The group may be deleted once its last offset has expired.</summary>
+    /// <summary>Whether the group may be deleted once its last offset has expired.</summary>
     public virtual bool MayExpire => IsEmpty;
 
-    /// <summary>The offset after the last record of the group. Every reply about the group depends on it.</summary>
+    /// <summary>The log offset after the group's last record. Replies about the group wait until this offset is committed.</summary>
     public long GroupEndOffset { get; set; }
 
     /// <summary>Why and when the current rebalance began; null between rebalances.</summary>
     public RebalanceStart? RebalanceStart { get; set; }
 
     /// <summary>
-    /// Partitions that an operator has reset under a pause, until a consumer asks for their offsets; null before the first. Not in the log.
+    /// The partitions whose offsets an operator reset during a pause and no consumer has fetched since; null before the first reset. Not
+    /// persisted.
     /// </summary>
     public HashSet<TopicPartition>? UnfetchedResets { get; set; }
 
-    /// <summary>Offsets of such a topic neither expire nor can be deleted. True in case of doubt.</summary>
+    /// <summary>
+    /// Returns whether the group subscribes to a topic, or true if that is unknown. Offsets of subscribed topics cannot expire or be
+    /// deleted.
+    /// </summary>
     public abstract bool IsSubscribed(string topic);
 
-    /// <summary>An operator wants the members to have no partitions.</summary>
+    /// <summary>Returns whether an operator has paused the group, so that its members should own no partitions.</summary>
     public bool IsHeldIn(MetadataImage image) => image.IsHeld(Id);
 
-    /// <summary>The pause has taken effect, so the offsets may change as if there were no members.</summary>
+    /// <summary>
+    /// Returns whether the group is paused and all partitions are revoked. Its offsets may then be changed as if it had no members.
+    /// </summary>
     public bool IsHoldEffective(GroupDecisionBuilder decision) => IsHeldIn(decision.Image) && (IsEmpty || HasRevokedAll(decision));
 
     protected abstract bool HasRevokedAll(GroupDecisionBuilder decision);
 
     public abstract ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings);
 
-    /// <summary>A member has committed offsets outside of a transaction.</summary>
+    /// <summary>Called when a member commits offsets outside a transaction.</summary>
     public virtual void OnCommitted(string memberId, GroupDecisionBuilder decision) { }
 
+    /// <summary>Validates the member id and epoch of an OffsetFetch request.</summary>
     /// <param name="memberId">Null, with a negative epoch, for a client that is not a member.</param>
     public virtual ErrorCode ValidateFetch(string? memberId, int epoch) => ErrorCode.None;
 
@@ -60,7 +70,7 @@ internal abstract class Group(string id)
 
     public abstract IEnumerable<MemberSummary> Summarize(MetadataImage image);
 
-    /// <summary>An estimate of the memory of its members and their assignments.</summary>
+    /// <summary>Estimates the memory used by the group's members and their assignments.</summary>
     public abstract long MeasureBytes();
 
     /// <summary>The records that delete the group but not its offsets, in the order in which Kafka accepts them.</summary>
@@ -69,7 +79,7 @@ internal abstract class Group(string id)
     /// <summary>Starts the group's timers when this node has become its coordinator. It writes nothing.</summary>
     public abstract void Resume(GroupDecisionBuilder decision);
 
-    /// <summary>The group has left the table. Ends its timers.</summary>
+    /// <summary>Cancels the group's timers when it is removed from the group table.</summary>
     public abstract void Delete(long wallClockMs);
 
     /// <summary>Ends the current rebalance, if there is one, and reports it to the log and the metrics.</summary>

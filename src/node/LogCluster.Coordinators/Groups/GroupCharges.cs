@@ -4,8 +4,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// Counts the groups of one shard in the node's budget for groups, and decides whether a request may add to them. Records are always
-/// applied, so a load may exceed the budget.
+/// Charges one shard's groups to the node's group memory pool, and decides whether a request may enlarge them. Records are always applied,
+/// so loading a shard may exceed the limit.
 /// <para>
 /// A group counts for the last user that made it grow, and after a load for the tenant of its id. When that share is used up, the user
 /// gets no new group. Its existing groups then grow into its share of the spare budget, so that they can still rebalance.
@@ -20,7 +20,7 @@ internal sealed class GroupCharges(MemoryBudget budget)
     /// <summary>The group that the current command may create.</summary>
     private (string GroupId, Principal User)? _admitted;
 
-    /// <summary>Whether a command may add so many bytes to a group.</summary>
+    /// <summary>Returns whether a command may add this many bytes to a group.</summary>
     /// <param name="user">Null if the command does not know it.</param>
     public bool Admit(string groupId, long bytes, Principal? user)
     {

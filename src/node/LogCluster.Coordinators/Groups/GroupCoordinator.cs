@@ -24,7 +24,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     private const int BaseSequence = 0;
 
     /// <summary>
-    /// Stands in for what a member of a consumer, streams or share group adds. It may be more, up to the size of a record.
+    /// The estimated memory that a consumer, streams or share group member adds. The actual size may be as large as a record.
     /// </summary>
     private const int MemberBytes = 2_000;
 
@@ -40,13 +40,13 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         set => _shards.PartitionCount = value;
     }
 
-    /// <summary>The requests of consumer groups (KIP-848).</summary>
+    /// <summary>The service that handles consumer group requests (KIP-848).</summary>
     public ConsumerGroupService Consumers => new(this, context);
 
-    /// <summary>The requests of streams groups (KIP-1071).</summary>
+    /// <summary>The service that handles streams group requests (KIP-1071).</summary>
     public StreamsGroupService Streams => new(this);
 
-    /// <summary>Lets the simulator look at the shards that this node leads.</summary>
+    /// <summary>The shards that this node leads, exposed for the simulator.</summary>
     internal IEnumerable<Shard<GroupStateMachine>> Shards => _shards.All;
 
     private static StateMachineHost<GroupStateMachine> Open(
@@ -86,7 +86,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         }
         catch (Exception e) when (e is LeaderUnavailableException or IOException or CommandFailedException)
         {
-            // They stay until the retention of offsets deletes them. Their topic id keeps a new topic from using them.
+            // The offsets remain until they expire. Their topic id prevents a new topic from using them.
         }
         catch (Exception e)
         {
@@ -164,7 +164,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         );
     }
 
-    /// <summary>The caller has resolved both name and id of every topic.</summary>
+    /// <summary>Handles OffsetCommit. The caller must have resolved both the name and the id of every topic.</summary>
     public Task<OffsetCommitResponse> CommitOffsetsAsync(OffsetCommitRequest request, short version, Requester? requester = null) =>
         _shards.RunAsync(
             request.GroupId,
@@ -188,7 +188,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     public VerificationGuard? StartVerification(TxnOffsetCommitRequest request) =>
         _shards.Find(request.GroupId)?.Log.Transactions?.StartVerification(request.ProducerId, request.ProducerEpoch);
 
-    /// <summary>Commits offsets as part of a transaction: they count once the transaction has committed (KIP-98).</summary>
+    /// <summary>Commits offsets within a transaction. They take effect when the transaction commits (KIP-98).</summary>
     /// <param name="topicIdOf">The current id of a topic. A later topic of the same name does not get its offsets.</param>
     public Task<TxnOffsetCommitResponse> CommitOffsetsAsync(
         TxnOffsetCommitRequest request,
@@ -232,6 +232,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             hasOwnBatch: true
         );
 
+    /// <summary>Returns a group's committed offsets (OffsetFetch).</summary>
     /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
     /// <param name="requireStable">
     /// The reader must not get an offset below one that was committed. A coordinator that is cut off from the others cannot guarantee that.
@@ -309,7 +310,10 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     public Task<GroupSummary?> SummarizeAsync(string groupId) =>
         RunAsync(groupId, (group, decision) => group is null ? null : GroupDescriptions.Summary(group, decision), _ => null);
 
-    /// <summary>The last resets and deletions, oldest first, also of a deleted group. Null if this node cannot serve it now.</summary>
+    /// <summary>
+    /// Returns a group's recent offset resets and deletions, oldest first, even if the group was deleted. Null if this node cannot serve it
+    /// now.
+    /// </summary>
     public Task<List<OffsetChangeValue>?> ChangesOfAsync(string groupId) =>
         RunAsync<List<OffsetChangeValue>?>(groupId, (_, decision) => decision.Table.Resets.Of(groupId), _ => null);
 
@@ -383,7 +387,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         return false;
     }
 
-    /// <summary>An offset that shrinks does not count, or naming it many times would hide the others.</summary>
+    /// <summary>
+    /// Estimates the memory that a commit adds. Shrinking entries count as zero; otherwise repeating one could hide the growth of others.
+    /// </summary>
     private static long AddedBytesOf(OffsetCommitRequest request, OffsetTable? offsets)
     {
         var bytes = 0L;
@@ -401,7 +407,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         return bytes;
     }
 
-    /// <summary>A commit that only moves existing offsets always has room.</summary>
+    /// <summary>
+    /// Checks a commit against the tenant's group and offset limits. A commit that only updates existing offsets always passes.
+    /// </summary>
     private bool HasRoomForOffsets(GroupStateMachine machine, string groupId, IEnumerable<TopicPartition> partitions)
     {
         if (!HasRoomForGroup(machine, groupId))
@@ -430,7 +438,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         return new ListGroupsResponse { ErrorCode = error, Groups = groups };
     }
 
-    /// <summary>A UUID of version 4 (RFC 9562), as Java's clients and brokers create it, from the node's own source of chance.</summary>
+    /// <summary>
+    /// Generates a version 4 UUID (RFC 9562) in the format of Java clients and brokers, using the node's random number generator.
+    /// </summary>
     internal string UniqueId()
     {
         Span<byte> bytes = stackalloc byte[16];

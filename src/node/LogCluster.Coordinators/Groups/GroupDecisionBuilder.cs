@@ -9,12 +9,12 @@ namespace LogCluster.Coordinators.Groups;
 internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 {
     /// <summary>
-    /// The most that one command may write. A few bytes of a request become a record with the names of its group and topic, so a single
-    /// request could write gigabytes.
+    /// The maximum bytes that one command may write. A few request bytes expand to a record with group and topic names, so one request
+    /// could otherwise write gigabytes.
     /// </summary>
     private const int BytesMax = 8 << 20;
 
-    /// <summary>A longer task continues in another decision after this many bytes.</summary>
+    /// <summary>The size at which a long-running task ends this decision and continues in the next.</summary>
     private static int BytesPerStepMax => Knob.Of(1 << 20);
 
     private readonly List<StateRecord> _records = [];
@@ -33,7 +33,9 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public GroupFailpoints Failpoints => Settings.Failpoints;
 
-    /// <summary>The client that sent the command. Null for a timer, and for a command that changes nothing that people ask about.</summary>
+    /// <summary>
+    /// The client that sent the command. Null for timers, and for commands that are neither audited nor recorded in the offset history.
+    /// </summary>
     public Requester? Requester { get; init; }
 
     private long _bytes;
@@ -80,7 +82,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public Decision<TReply> Reply<TReply>(TReply reply) => new(_records, reply) { DependsOnOffset = dependsOn, Resolved = _resolved };
 
-    /// <summary>The reply comes later, unless this decision has resolved it already.</summary>
+    /// <summary>Builds a decision whose reply is deferred until it is resolved, which this decision may already have done.</summary>
     public Decision<TReply> Defer<TReply>(DeferredReply<TReply> waiting) =>
         new(_records, default!)
         {
@@ -104,12 +106,12 @@ internal sealed record GroupShard(GroupTable Table, ICommandHost Host, HostTimer
     }
 }
 
-/// <summary>A task over all groups of a shard. It handles a limited number in each decision, so that it does not block commands.</summary>
+/// <summary>Runs a task over a shard's groups in batches of limited size, so that it does not block other commands.</summary>
 internal static class GroupSweep
 {
     private static int GroupsPerTurnMax => Knob.Of(200);
 
-    /// <summary>A decision with this many records starts no further group.</summary>
+    /// <summary>The record count at which a decision stops processing further groups.</summary>
     private static int RecordsPerTurnMax => Knob.Of(5_000);
 
     /// <summary>The pause between two turns. Without it, the task would continue in the same decision.</summary>

@@ -22,7 +22,7 @@ internal static class GroupDescriptions
             }
             : null;
 
-    /// <summary>Filters ignore case. An empty filter accepts everything.</summary>
+    /// <summary>Returns whether a group matches the state and type filters, ignoring case. An empty filter matches everything.</summary>
     public static bool Matches(ListGroupsResponse.ListedGroup group, ListGroupsRequest request) =>
         Matches(request.StatesFilter, group.GroupState) && Matches(request.TypesFilter, group.GroupType);
 

@@ -5,8 +5,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// The rules behind the guarantees of a coordinator, each a pure function. Production uses this class alone. The simulator replaces single
-/// rules with wrong ones, to prove that its checks notice.
+/// The group coordinator's safety rules, each a pure function. Production uses only this class. The simulator overrides individual rules to
+/// inject bugs, and verifies that its checks detect them.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class GroupFailpoints
@@ -14,28 +14,39 @@ internal class GroupFailpoints
 {
     public static readonly GroupFailpoints None = new();
 
-    /// <summary>A member of another generation may have lost its partitions to another member.</summary>
+    /// <summary>Returns whether a generation is current. A member of another generation may have lost its partitions.</summary>
     public virtual bool IsCurrent(int generation, int current) => generation == current;
 
-    /// <summary>Every assignment of a group has its own generation.</summary>
+    /// <summary>Returns the next generation. Every assignment must have its own.</summary>
     public virtual int NextGeneration(int current) => current + 1;
 
     /// <summary>
-    /// A generation starts when every member has joined. A missing member would keep reading its partitions without belonging to the
+    /// Allows a generation to start only when every member has joined. A missing member would keep reading its partitions outside the
     /// generation.
     /// </summary>
     public virtual bool MayStartGeneration(bool haveAllJoined) => haveAllJoined;
 
-    /// <summary>A member waits for the leader's assignment, because its old partitions may belong to another member now.</summary>
+    /// <summary>
+    /// Whether a member may reuse its old assignment instead of waiting for the leader's. It may not, because its partitions may have
+    /// moved.
+    /// </summary>
     public virtual bool MayKeepAssignment => false;
 
-    /// <summary>A static member that returns gets a new id, so that a client with the old id is fenced (KIP-345).</summary>
+    /// <summary>
+    /// Returns the member id for a rejoining static member. It is new, so that a client with the old id is fenced (KIP-345).
+    /// </summary>
     public virtual string IdOfReplacement(string oldId, string newId) => newId;
 
-    /// <summary>A member that waits for a reply cannot send heartbeats. Any other member is removed when its session expires.</summary>
+    /// <summary>
+    /// Returns whether a member is removed when its session expires. A member that awaits a reply is exempt, because it cannot send
+    /// heartbeats.
+    /// </summary>
     public virtual bool MayRemoveSilent(ClassicMember member) => !member.IsExcusedFromHeartbeat;
 
-    /// <summary>The new coordinator heard no heartbeats while it loaded the log, so every member gets one full session.</summary>
+    /// <summary>
+    /// Returns a member's first session timeout after a failover. It is a full session, because no heartbeats were processed during
+    /// loading.
+    /// </summary>
     public virtual int SessionAfterLoadingMs(ClassicMember member) => member.SessionTimeoutMs;
 
     /// <summary>A non-member may commit offsets only while the group is empty.</summary>
@@ -49,7 +60,10 @@ internal class GroupFailpoints
     /// <summary>Offsets of subscribed topics do not expire (KIP-211).</summary>
     public virtual bool MayExpire(bool isSubscribed) => !isSubscribed;
 
-    /// <summary>The tombstone of an expired offset would also remove the one that an open transaction has committed since.</summary>
+    /// <summary>
+    /// Prevents expiry while an open transaction has a pending offset for the partition, because the tombstone would remove that offset
+    /// too.
+    /// </summary>
     public virtual bool MayExpireBeside(bool hasPending) => !hasPending;
 
     public virtual long RetentionMs(long configuredMs) => configuredMs;

@@ -11,7 +11,7 @@ internal static class GroupRecords
 {
     private const short GroupMetadataVersion = 3;
 
-    /// <summary>A flexible version with the topic id in a tagged field.</summary>
+    /// <summary>The default offset record version. It is flexible, and stores the topic id in a tagged field.</summary>
     private const short OffsetCommitVersion = 4;
 
     /// <summary>The only version with an expiry time. It has neither leader epoch nor topic id.</summary>
@@ -44,7 +44,7 @@ internal static class GroupRecords
     public static StateRecord OffsetTombstone(string groupId, string topic, int partition) =>
         new(OffsetKey(groupId, topic, partition), null);
 
-    /// <summary>The new state of the group. <paramref name="assignments"/> returns the assignment of each member.</summary>
+    /// <summary>Builds the record for a classic group's state. <paramref name="assignments"/> returns each member's assignment.</summary>
     public static StateRecord Group(ClassicGroup group, long wallClockMs, Func<ClassicMember, ReadOnlyMemory<byte>> assignments)
     {
         var value = new GroupMetadataValue
@@ -74,7 +74,7 @@ internal static class GroupRecords
 
     public static StateRecord GroupTombstone(string groupId) => Of(new GroupMetadataKey { Group = groupId }, null);
 
-    /// <summary>A record whose value has only version 0; a tombstone without a value.</summary>
+    /// <summary>Builds a record with a version 0 value, or a tombstone if the value is null.</summary>
     public static StateRecord Of(IGroupRecordKey key, IGroupRecordValue? value) =>
         value is null ? new(Key(key), null) : new(Key(key), Value(value, version: 0));
 

@@ -4,7 +4,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups;
 
-/// <summary>What the coordinator takes from the configuration of its node. Immutable.</summary>
+/// <summary>The node's settings for its group coordinator. Immutable.</summary>
 public sealed record GroupSettings
 {
     public int SizeMax { get; init; } = int.MaxValue;
@@ -17,8 +17,8 @@ public sealed record GroupSettings
     public int InitialRebalanceDelayMs { get; init; }
 
     /// <summary>
-    /// A new member does not know its id yet and cannot send heartbeats. If its client is gone, the member is removed after this time.
-    /// Kafka has the same value.
+    /// The time after which a new member with an incomplete join is removed, as in Kafka. Such a member may not know its id, so it cannot
+    /// send heartbeats.
     /// </summary>
     public int NewMemberTimeoutMs { get; init; } = 300_000;
 
@@ -36,7 +36,7 @@ public sealed record GroupSettings
 
     internal MemberFailpoints MemberFailpoints { get; init; } = MemberFailpoints.None;
 
-    /// <summary>The rules of the hosts that run the shards.</summary>
+    /// <summary>The failpoints for the state machine hosts that run the shards.</summary>
     internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.None;
 
     public static GroupSettings From(NodeConfig config) =>

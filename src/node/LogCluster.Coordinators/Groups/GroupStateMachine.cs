@@ -27,8 +27,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     public void Attach(ICommandHost host) => _host = host;
 
     /// <summary>
-    /// Skips unreadable records of the log, so that the other groups stay available. A record that a command of this leader has just
-    /// written must be readable.
+    /// Applies a record. During loading, unreadable records are reported and skipped, so that other groups stay available. A record that
+    /// this leader has just written must be readable.
     /// </summary>
     public void Apply(AppliedRecord record)
     {
@@ -105,7 +105,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return decision.Reply(OffsetCommits.Decide(entry, request, version, decision));
     }
 
-    /// <param name="refusal">What the log says to a part of this transaction.</param>
+    /// <summary>Decides TxnOffsetCommit, and writes the offsets as part of the producer's transaction.</summary>
+    /// <param name="refusal">The error from the caller's limit and transaction checks; None if they passed.</param>
     public Decision<TxnOffsetCommitResponse> CommitOffsets(
         TxnOffsetCommitRequest request,
         short version,
@@ -124,7 +125,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
             };
     }
 
-    /// <param name="refusal">What the log says to the marker.</param>
+    /// <summary>Writes the marker that commits or aborts a transaction's pending offsets.</summary>
+    /// <param name="refusal">The result of the log's marker validation.</param>
     public static Decision<ErrorCode> EndTransaction(TransactionMarker marker, ErrorCode refusal) =>
         refusal switch
         {
@@ -166,14 +168,17 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return decision.Reply(GroupDeletions.Decide(groupId, entry, _table.Pending, decision));
     }
 
-    /// <summary>The reply depends on everything that has been applied.</summary>
+    /// <summary>Lists the groups that match the request. The reply waits until all applied records are committed.</summary>
     public Decision<(ErrorCode Error, List<ListGroupsResponse.ListedGroup> Groups)> List(ListGroupsRequest request)
     {
         var listed = _table.All.Select(GroupDescriptions.Listed).OfType<ListGroupsResponse.ListedGroup>();
         return (ErrorCode.None, listed.Where(group => GroupDescriptions.Matches(group, request)).ToList());
     }
 
-    /// <summary>The reply depends on everything that has been applied.</summary>
+    /// <summary>
+    /// Lists the committed offsets of groups with a transaction marker at or after a log offset; -1 selects all groups. The reply waits
+    /// until all applied records are committed.
+    /// </summary>
     public Decision<ShardPositions?> ListPositions(long markerOffset)
     {
         var positions =
@@ -184,7 +189,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return new ShardPositions([.. positions], _table.MarkerEndOffset);
     }
 
-    /// <summary>The group may have members, because none can have read these partitions yet.</summary>
+    /// <summary>Commits offsets from a backup. The group need not be empty, because no member can have read these partitions yet.</summary>
     public Decision<ErrorCode> RestorePositions(string groupId, IEnumerable<GroupPosition> positions)
     {
         var decision = DecisionFor(_table.Find(groupId));

@@ -13,20 +13,21 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups;
 
 /// <summary>
-/// All groups of one partition of <c>__consumer_offsets</c>, as its records describe them. Logged state changes nowhere else.
+/// All groups of one <c>__consumer_offsets</c> partition, built from its records. Persistent group state changes only here.
 /// </summary>
 internal sealed class GroupTable
 {
     private readonly SortedDictionary<string, GroupEntry> _groups = new(StringComparer.Ordinal);
 
-    /// <param name="memory">Null counts nothing.</param>
+    /// <summary>Creates an empty group table.</summary>
+    /// <param name="memory">The pool to which groups are charged; null disables memory accounting.</param>
     public GroupTable(MemoryBudget? memory) => (Pending, Charges) = (new(CountPending), memory is null ? null : new(memory));
 
     public GroupCharges? Charges { get; }
 
     public TenantCounts GroupCounts { get; } = new();
 
-    /// <summary>The committed and the pending offsets.</summary>
+    /// <summary>The number of committed and pending offsets per tenant.</summary>
     public TenantCounts OffsetCounts { get; } = new();
 
     public PendingOffsets Pending { get; }
@@ -54,7 +55,9 @@ internal sealed class GroupTable
             Forget(groupId);
     }
 
-    /// <summary>Counts the members of a group again. Records do that by themselves, but a classic join writes none.</summary>
+    /// <summary>
+    /// Recalculates a group's memory charge. Applying a record does this automatically, but a classic join writes no record.
+    /// </summary>
     public void Measure(string groupId)
     {
         if (Charges is null || Find(groupId) is not { } entry)
@@ -120,8 +123,8 @@ internal sealed class GroupTable
     }
 
     /// <summary>
-    /// Commits or drops the offsets of a transaction. If an offset was committed both inside and outside of the transaction, the later
-    /// record counts. Compaction may have removed the other one.
+    /// Commits or discards a transaction's pending offsets. If an offset was committed both inside and outside the transaction, the later
+    /// record wins, because compaction may have removed the earlier one.
     /// </summary>
     public void ApplyMarker(AppliedMarker end)
     {
@@ -170,7 +173,7 @@ internal sealed class GroupTable
         Charge(entry);
     }
 
-    /// <summary>Pending offsets count too, or one transaction could add any number.</summary>
+    /// <summary>Accounts for an added or removed pending offset. Otherwise one transaction could add any number of offsets.</summary>
     private void CountPending(OffsetKey key, CommittedOffset offset, int sign)
     {
         OffsetCounts.Add(key.GroupId, sign);
@@ -197,8 +200,8 @@ internal sealed class GroupTable
     }
 
     /// <summary>
-    /// Applies a record of a group with a coordinator that assigns. After a compaction any record of a group may be its first, and a
-    /// tombstone may find nothing to remove.
+    /// Applies a record of a consumer, streams or share group. After compaction, any record may be the group's first, and a tombstone may
+    /// have nothing to remove.
     /// </summary>
     private void ApplyModern<TGroup>(
         string groupId,
@@ -280,7 +283,7 @@ internal sealed class GroupEntry(string id)
 
     public OffsetTable Offsets { get; } = new();
 
-    /// <summary>The offset after the last record of its committed offsets.</summary>
+    /// <summary>The log offset after the group's last offset commit record.</summary>
     public long CommitsEndOffset { get; set; }
 
     /// <summary>The offset after the last transaction marker that ended pending offsets of this group.</summary>
@@ -289,10 +292,10 @@ internal sealed class GroupEntry(string id)
     /// <summary>The last result of <see cref="Group.MeasureBytes"/>.</summary>
     public long GroupBytes { get; set; }
 
-    /// <summary>The memory of its offsets in open transactions.</summary>
+    /// <summary>The estimated memory of the group's pending offsets in open transactions.</summary>
     public long PendingBytes { get; set; }
 
-    /// <summary>An estimate of its memory.</summary>
+    /// <summary>The estimated memory of the group and all its offsets.</summary>
     public long SizeBytes => EmptyBytesOf(Id) + GroupBytes + Offsets.SizeBytes + PendingBytes;
 
     public static long EmptyBytesOf(string groupId) => 800 + (4L * groupId.Length);

@@ -5,22 +5,24 @@ using LogCluster.Metadata.Images;
 
 namespace LogCluster.Coordinators.Groups;
 
-/// <summary>The node, as its group coordinator sees it. Each shard calls it on its own thread.</summary>
+/// <summary>The node services that the group coordinator uses. Each shard calls them from its own thread.</summary>
 public interface IGroupContext : ICoordinatorContext
 {
     /// <summary>The newest metadata.</summary>
     MetadataImage Image { get; }
 
-    /// <summary>The configuration in force, with its dynamic values.</summary>
+    /// <summary>The node's effective configuration, including dynamic values.</summary>
     NodeConfig Config { get; }
 
-    /// <summary>The budget for the groups of all shards, with a spare one; see <see cref="GroupCharges"/>. Null for no limit.</summary>
+    /// <summary>
+    /// The memory pool for the groups of all shards, which must have a spare pool; see <see cref="GroupCharges"/>. Null for no limit.
+    /// </summary>
     MemoryBudget? Memory => null;
 
     /// <summary>Whether offsets may expire by this wall clock time; false while the clocks of other nodes disagree.</summary>
     bool TrustsClock(long wallClockMs) => true;
 
-    /// <summary>That budget has refused a request.</summary>
+    /// <summary>Called when a request is rejected for lack of group memory.</summary>
     void OnMemoryShort(string groupId) { }
 
     void OnRebalanced(GroupRebalance rebalance) { }
@@ -28,7 +30,7 @@ public interface IGroupContext : ICoordinatorContext
     /// <summary>Called once during a rebalance that waits long for some members.</summary>
     void OnWaiting(GroupWait wait) { }
 
-    /// <summary>A client has joined a group, or made it rebalance.</summary>
+    /// <summary>Called when a client joins a group or triggers a rebalance.</summary>
     void OnJoined(string groupId, ClientIdentity client) { }
 }
 
@@ -59,12 +61,12 @@ internal sealed record RebalanceStart(RebalanceReason Reason, long AtMs)
 /// <param name="Text">Names the member, for the log.</param>
 public readonly record struct RebalanceReason(RebalanceCause Cause, string Text);
 
-/// <summary>The kinds of reasons, for metrics.</summary>
+/// <summary>The categories of rebalance reasons, for metrics.</summary>
 public enum RebalanceCause
 {
     MemberJoined,
 
-    /// <summary>Usually with other topics, or after it found that its topics have more partitions.</summary>
+    /// <summary>An existing member rejoined, usually because its subscription changed or its topics gained partitions.</summary>
     MemberJoinedAgain,
 
     StaticMemberReturned,
@@ -88,6 +90,6 @@ public enum RebalanceCause
     /// <summary>The group went back to the classic protocol.</summary>
     Downgraded,
 
-    /// <summary>An operator has held or released a classic group.</summary>
+    /// <summary>An operator paused or resumed a classic group.</summary>
     HoldChanged,
 }

@@ -71,7 +71,7 @@ public sealed class CoordinatorShards<TMachine>(
     /// <summary>Returns the partition that holds a key; -1 while the topic does not exist.</summary>
     public int PartitionOf(string key) => _partitionCount is var count and > 0 ? KeyPartitioner.PartitionOf(key, count) : -1;
 
-    /// <summary>Completes when the partition is loaded; null if this node does not lead it any more.</summary>
+    /// <summary>Waits until a partition is loaded, and returns its object count; null if this node no longer leads it.</summary>
     public async Task<int?> CountLoadedAsync(int partition, Func<TMachine, int> count)
     {
         if (At(partition) is not { } shard)
@@ -97,6 +97,10 @@ public sealed class CoordinatorShards<TMachine>(
         bool mayWrite = true
     ) => RunAsync(PartitionOf(key), (machine, _) => command(machine), reject, timeout, mayWrite);
 
+    /// <summary>
+    /// Runs a command on a partition's shard. If the shard is unavailable or the command fails, <c>reject</c> builds the reply from the
+    /// error code.
+    /// </summary>
     /// <param name="timeout">Null where the reply waits for a later command.</param>
     /// <param name="hasOwnBatch">True for a command that may write a part of a transaction.</param>
     public async Task<TReply> RunAsync<TReply>(
@@ -153,8 +157,8 @@ public sealed class CoordinatorShards<TMachine>(
     }
 
     /// <summary>
-    /// Whether the tenant of a name may get further things on this node. A refusal is reported. Shards do not wait for each other, so
-    /// commands that run at the same moment may together exceed a limit.
+    /// Returns whether the tenant that owns a name may create more resources on this node, and reports a rejection. Shards do not
+    /// synchronize, so concurrent commands may together exceed a limit.
     /// </summary>
     /// <param name="key">One of <see cref="LimitKeys"/>.</param>
     /// <param name="countsOf">Runs on the caller's thread, for the machines of all shards.</param>
@@ -166,7 +170,7 @@ public sealed class CoordinatorShards<TMachine>(
         return false;
     }
 
-    /// <summary>The limit for which <see cref="HasRoom"/> would refuse; null if there is room.</summary>
+    /// <summary>Returns the tenant limit that would make <see cref="HasRoom"/> fail; null if there is none.</summary>
     internal TenantLimit? FindExceeded(string name, string key, int count, Func<TMachine, TenantCounts> countsOf) =>
         count > 0
         && context.LimitFor(name, key) is { } limit
@@ -212,7 +216,7 @@ public sealed class Shard<TMachine>(IReplicatedLog log, StateMachineHost<TMachin
 
     public void Start() => _loop = Host.Start();
 
-    /// <summary>Completes when the loop has ended.</summary>
+    /// <summary>Stops the state machine host, and completes when its loop has ended.</summary>
     public async Task StopAsync(Action<TMachine>? close)
     {
         _ = Host.StopAsync();

@@ -30,7 +30,7 @@ public interface ICoordinator
     Task StopAsync();
 }
 
-/// <summary>The node, as every coordinator sees it. Thread-safe.</summary>
+/// <summary>The node services that every coordinator uses. Thread-safe.</summary>
 public interface ICoordinatorContext
 {
     /// <summary>
@@ -40,13 +40,13 @@ public interface ICoordinatorContext
     bool IsAssigned(int partition);
 
     /// <summary>
-    /// A shard failed unexpectedly, or skipped an unreadable record. Only that shard is affected, and it recovers by itself.
+    /// Called when a shard fails unexpectedly or skips an unreadable record. Only that shard is affected, and it recovers automatically.
     /// </summary>
     void OnFailure(int partition, Exception reason);
 
     /// <inheritdoc cref="Metadata.Images.QuotaImage.LimitFor"/>
     TenantLimit? LimitFor(string name, string key) => null;
 
-    /// <summary>A limit has refused something new.</summary>
+    /// <summary>Called when a tenant limit rejects a new resource.</summary>
     void OnLimitReached(TenantLimit limit) { }
 }

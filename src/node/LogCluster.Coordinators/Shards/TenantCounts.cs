@@ -3,8 +3,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Coordinators.Shards;
 
 /// <summary>
-/// Counts one kind of thing in a shard, by the tenants that own their names. The other shards of the node read it, because a limit is for
-/// all of them. Thread-safe.
+/// Counts one resource type, such as groups, per tenant in one shard. The node's other shards read it, because limits apply across shards.
+/// Thread-safe.
 /// </summary>
 internal sealed class TenantCounts
 {
@@ -16,6 +16,7 @@ internal sealed class TenantCounts
             return _counts.GetValueOrDefault(tenant);
     }
 
+    /// <summary>Adjusts the count of the tenant that owns a name. Names without a tenant are ignored.</summary>
     /// <param name="name">The id of a group, or a transactional id.</param>
     public void Add(string name, int change)
     {

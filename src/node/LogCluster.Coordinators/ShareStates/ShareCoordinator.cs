@@ -30,10 +30,10 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
         set => _shards.PartitionCount = value;
     }
 
-    /// <summary>Learns of each state that may have been reset or deleted.</summary>
+    /// <summary>Called for each share partition whose state may have been reset or deleted.</summary>
     public Action<ShareKey>? Replaced { get; set; }
 
-    /// <summary>Lets the simulator look at the shards that this node leads.</summary>
+    /// <summary>The shards that this node leads, exposed for the simulator.</summary>
     internal IEnumerable<Shard<ShareStateMachine>> Shards => _shards.All;
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);
@@ -69,7 +69,9 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
     public Task<ErrorCode> RestoreAsync(ShareKey key, ShareState state) =>
         ReplaceAsync(key, epoch: 0, machine => machine.Restore(key, state));
 
-    /// <summary>The queues that wait for their leaders to load them, as a list for each shard; null for one that is not ready.</summary>
+    /// <summary>
+    /// Lists, per shard, the share partitions that their current leader has not loaded. The entry for a shard that is not ready is null.
+    /// </summary>
     public async Task<List<List<ShareKey>?>> FindUnloadedAsync() =>
         await _shards
             .Partitions.Select(shard =>
@@ -111,7 +113,7 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
     }
 }
 
-/// <summary>The node, as its share coordinator sees it. Thread-safe.</summary>
+/// <summary>The node services that the share coordinator uses. Thread-safe.</summary>
 public interface IShareContext : ICoordinatorContext
 {
     MetadataImage Image { get; }

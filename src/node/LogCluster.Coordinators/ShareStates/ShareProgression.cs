@@ -3,22 +3,23 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.ShareStates;
 
 /// <summary>
-/// Ends records of a stored state for an operator: all below an offset, or a single one. Everything else stays true, so it is kept: the
-/// records that are done, the delivery counts and marks, and the serial number. A <i>dying</i> record, whose dead letter is on its way, is
-/// never ended here. Its shipment would lose it, or would no longer be recognised by its target. So it may hold the start offset back.
-/// The state is not changed.
+/// Discards records from a stored share state for an operator: all below an offset, or a single record. It preserves completed records,
+/// delivery counts, marks and the serial number. A <i>dying</i> record, whose dead letter is in flight, is never discarded: the dead letter
+/// would be lost, or its target could no longer deduplicate it. Such a record may hold back the start offset. The input state is not
+/// modified.
 /// </summary>
 internal sealed class ShareProgression
 {
     private readonly ShareState _state;
 
-    /// <summary>A copy, because a leader on this node may still use the original.</summary>
+    /// <summary>A copy of the declared queue's notes, because a leader on this node may still use the original.</summary>
     private readonly DeclaredNotes _declared;
 
-    /// <summary>The stored ranges, and the dying records that only the notes know.</summary>
+    /// <summary>The stored ranges, plus the records being dead-lettered that only the notes list.</summary>
     private readonly StateRanges _known = new();
 
-    /// <param name="state">A whole state that has a start offset.</param>
+    /// <summary>Prepares to inspect or advance a share state.</summary>
+    /// <param name="state">A complete state, including its ranges, that has a start offset.</param>
     public ShareProgression(ShareState state)
     {
         _state = state;
@@ -36,7 +37,7 @@ internal sealed class ShareProgression
         _known.RemoveBelow(state.StartOffset);
     }
 
-    /// <summary>Such a queue stores cursors and its open records, and no ranges.</summary>
+    /// <summary>Whether this is a priority queue, which stores cursors and unacknowledged records instead of ranges.</summary>
     private bool HasPriorities => _declared.Cursors.Count > 0;
 
     /// <summary>The state after a reset to an offset that is not below the start offset.</summary>
@@ -47,14 +48,18 @@ internal sealed class ShareProgression
         return next;
     }
 
-    /// <summary>The state without one record; null if it cannot express that, because the queue has not reached the record.</summary>
+    /// <summary>
+    /// Returns the state with one record discarded; null if the state cannot represent that, because the queue has not reached the record.
+    /// </summary>
     public ShareState? Skip(long offset)
     {
         var isReached = HasPriorities ? _declared.Open.Exists(open => open.Offset == offset) : _state.Notes is not null;
         return isReached || offset <= _state.StartOffset ? End(offset, offset + 1) : null;
     }
 
-    /// <summary>The notes of the state, with a <see cref="QueueOutline"/>.</summary>
+    /// <summary>
+    /// Returns a copy of the state's notes with a <see cref="QueueOutline"/>, which summarizes the remaining and completed offsets.
+    /// </summary>
     public QueueNotes Outline()
     {
         var reached = _declared.Open.Where(open => !IsDying(open.Offset)).ToList();
@@ -105,7 +110,7 @@ internal sealed class ShareProgression
         var notes = CopyOfNotes();
         var next = HasPriorities ? EndAmongCursors(first, end, notes!) : EndAmongRanges(first, end);
         notes?.Replaces = false;
-        // A truncation of records that are all done must not take the new start offset back.
+        // A truncation of completed records must not lower the new start offset.
         if (next.StartOffset >= notes?.EndOffset && next.StartOffset == end)
             (notes.EndOffset, notes.LastEpoch, notes.LastEpochStartOffset, notes.Acquired, notes.Waiting) = (0, -1, 0, 0, 0);
         return next with { Notes = notes };
@@ -129,7 +134,10 @@ internal sealed class ShareProgression
         };
     }
 
-    /// <summary>Only the next leader can count the records that are done, because that takes their priorities.</summary>
+    /// <summary>
+    /// Discards an offset range from a priority queue. The completed count becomes unknown, because only the next leader can read the
+    /// records' priorities.
+    /// </summary>
     private ShareState EndAmongCursors(long first, long end, QueueNotes notes)
     {
         var next = VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _);
@@ -148,7 +156,7 @@ internal sealed class ShareProgression
         return _state with { StartOffset = Math.Max(_state.StartOffset, startOffset), DoneCount = -1 };
     }
 
-    /// <summary>The spans of records between two offsets that are neither done nor dying.</summary>
+    /// <summary>Returns the offset ranges between two offsets whose records are neither completed nor being dead-lettered.</summary>
     private IEnumerable<(long First, long End)> LiveWithin(long first, long end)
     {
         foreach (var range in _known.All.Where(range => range.State != DeliveryState.Available && range.First < end))

@@ -11,7 +11,9 @@ namespace LogCluster.Coordinators.ShareStates;
 /// </summary>
 internal sealed class ShareStateMachine(int shard, IShareContext context) : IStateMachine
 {
-    /// <summary>No partition leader has read the state yet, so a write can only come from one that has an earlier state.</summary>
+    /// <summary>
+    /// The leader epoch of a state that no leader has read yet. Any write must then come from a leader with an older state.
+    /// </summary>
     private const int Unread = -1;
 
     private static int SnapshotBytesPerTurnMax => Knob.Of(256 << 10);
@@ -64,7 +66,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
             return ErrorCode.None;
         if (known?.Summary.StateEpoch > stateEpoch)
             return ErrorCode.FencedStateEpoch;
-        // A reset to the start offset itself forgets nothing either, because it may be the repetition of one forwards.
+        // A reset to the current start offset also preserves the state, because it may be a retry of a forward reset.
         var state =
             known is { Summary.StartOffset: >= 0 and var current } && startOffset >= current
                 ? new ShareProgression(known.Whole).ResetTo(startOffset)
@@ -147,7 +149,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
 
     public Decision<List<(ShareKey, ShareState)>?> List() => _states.Select(entry => (entry.Key, entry.Value.Whole)).ToList();
 
-    /// <summary>A state that a leader has read is in use, and stays.</summary>
+    /// <summary>Restores a state from a backup. A state that a leader has already read is in use, and remains unchanged.</summary>
     public Decision<ErrorCode> Restore(ShareKey key, ShareState state) =>
         _states.GetValueOrDefault(key)?.Summary is var known && known is { LeaderEpoch: not Unread }
             ? ErrorCode.None
@@ -166,7 +168,10 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
     private StateRecord SnapshotOf(ShareKey key, StoredShareState stored) =>
         ShareStateRecords.Snapshot(key, stored.SnapshotEpoch + 1, stored.Whole, _timers.WallClockMs);
 
-    /// <summary>Deletes only records that were redundant a whole round ago, so their snapshots have reached the disks.</summary>
+    /// <summary>
+    /// Schedules the next round of snapshots and log pruning. It deletes only records that were redundant a full round ago, so that their
+    /// snapshots have reached disk.
+    /// </summary>
     private void ScheduleRound()
     {
         var neededFrom = _states.Values.Select(stored => stored.SnapshotOffset).DefaultIfEmpty(_nextOffset).Min();

@@ -48,7 +48,8 @@ internal static class ShareStateRecords
     public static StateRecord Tombstone(ShareKey key) => new(KeyOf(SnapshotType, key), null);
 
     /// <summary>
-    /// The state is null for a tombstone, and the snapshot epoch for an update. Throws <see cref="InvalidDataException"/>.
+    /// Decodes a record. The state is null for a tombstone, and only a snapshot has a snapshot epoch. Throws
+    /// <see cref="InvalidDataException"/>.
     /// </summary>
     public static (ShareKey Key, ShareState? State, int? SnapshotEpoch) Read(AppliedRecord record)
     {
@@ -82,7 +83,7 @@ internal static class ShareStateRecords
             Ranges = value.StateBatches.ConvertAll(StateRange.From),
         };
 
-    /// <summary>The keys of both types have the same fields.</summary>
+    /// <summary>Encodes a snapshot or update key. Both types have the same fields.</summary>
     private static byte[] KeyOf(short type, ShareKey key)
     {
         using var writer = new WireWriter();

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.ShareStates;
 
 /// <summary>
-/// The delivery states of offsets, as sorted ranges. Where two meet, the higher delivery count wins, and then the later state (KIP-932). So
-/// changes may arrive twice and in any order. Not thread-safe.
+/// Stores the delivery states of offsets as sorted ranges. Where ranges overlap, a completed state is final; otherwise the higher delivery
+/// count wins, then the later state (KIP-932). Changes may therefore arrive twice and in any order. Not thread-safe.
 /// <para>
 /// A worker may hold hundreds of thousands of records with acknowledged ones in between. So the ranges are a gap buffer: a change costs the
 /// distance from the one before, and changes in ascending order take one pass together.
@@ -17,14 +17,14 @@ public sealed class StateRanges
     /// <summary>The ranges before the gap, from <see cref="_removedCount"/> on.</summary>
     private readonly List<StateRange> _before = [];
 
-    /// <summary>The ranges behind the gap, the last one first.</summary>
+    /// <summary>The ranges after the gap, in reverse order.</summary>
     private readonly List<StateRange> _behind = [];
     private int _removedCount;
 
-    /// <summary>A view that follows later changes.</summary>
+    /// <summary>A live view of all ranges, in offset order.</summary>
     public IReadOnlyList<StateRange> All => field ??= new View(this);
 
-    /// <summary>The number of offsets that are done.</summary>
+    /// <summary>The number of acknowledged or archived offsets.</summary>
     public long DoneCount { get; private set; }
 
     private int BeforeCount => _before.Count - _removedCount;
@@ -72,7 +72,9 @@ public sealed class StateRanges
         TrimExcess();
     }
 
-    /// <summary>Frees the spare room of both lists. A selector can leave a range for every other record, until those are done.</summary>
+    /// <summary>
+    /// Releases unused list capacity. A message selector can create a range for every second record, until those records are completed.
+    /// </summary>
     private void TrimExcess()
     {
         const int KeptCapacity = 1_024;
@@ -83,7 +85,10 @@ public sealed class StateRanges
             _behind.Capacity = capacity;
     }
 
-    /// <summary>Joins all neighbours that are done. Otherwise the state would grow without end behind one record that waits.</summary>
+    /// <summary>
+    /// Appends a range before the gap, and coalesces adjacent equal or completed ranges. Otherwise one unacknowledged record would make the
+    /// state grow without limit.
+    /// </summary>
     private void Append(StateRange range)
     {
         if (range.Count <= 0)
@@ -166,13 +171,13 @@ public readonly record struct StateRange(long First, long Last, DeliveryState St
     internal StateRange Within(long first, long last) => this with { First = Math.Max(First, first), Last = Math.Min(Last, last) };
 }
 
-/// <summary>The stored states of a record, with Kafka's numbers. An acquired record is stored as available.</summary>
+/// <summary>The stored delivery states of a record, with Kafka's numeric values. An acquired record is stored as available.</summary>
 public enum DeliveryState : sbyte
 {
     Available = 0,
     Acknowledged = 2,
 
-    /// <summary>Its dead letter has to be written (KIP-1191).</summary>
+    /// <summary>The record is waiting for its dead letter to be written (KIP-1191).</summary>
     Archiving = 3,
     Archived = 4,
 }

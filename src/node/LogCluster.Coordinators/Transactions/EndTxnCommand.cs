@@ -3,12 +3,11 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// An EndTxn request, and what it does to a transaction. With version 5 each transaction has an epoch of its own (KIP-890). So the
-/// coordinator recognises a request that was sent again, and a late one cannot end the next transaction. Such producers may also abort
-/// before they have added a partition.
+/// An EndTxn request and its state transition. From version 5, each transaction has its own epoch (KIP-890), so the coordinator recognizes
+/// retries, and a late request cannot end the next transaction. Such producers may also abort before adding a partition.
 /// </summary>
 /// <param name="HasOwnEpoch">The producer gets another epoch for its next transaction.</param>
-/// <param name="FreshProducerId">Set after the command has said that it needs one.</param>
+/// <param name="FreshProducerId">An unused producer id, supplied when the command is rerun after requesting one.</param>
 internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsCommit, bool HasOwnEpoch, long? FreshProducerId)
 {
     /// <summary>
@@ -35,10 +34,12 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
         return (isRetry && IsCommit ? ErrorCode.ProducerFenced : ErrorCode.InvalidTxnState, false);
     }
 
-    /// <summary>True when this producer has ended its transaction, and did not get the response with its next epoch.</summary>
+    /// <summary>
+    /// Returns whether the request is a retry: the producer ended its transaction, but missed the response with its next epoch.
+    /// </summary>
     private static bool IsRetry(Transaction current, TransactionalProducer producer)
     {
-        // A transaction without an epoch of its own has that of its producer, and may be the first one of the successor of this producer.
+        // Without per-transaction epochs, the next epoch may belong to this producer's successor, so it does not indicate a retry.
         if (current.ClientVersion < Transaction.OwnEpochVersion)
             return false;
         if (
@@ -53,7 +54,9 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
                 && current.ProducerEpoch == 0;
     }
 
-    /// <summary>The decided outcome. It is complete at once when no partition needs a marker.</summary>
+    /// <summary>
+    /// Returns the transaction in its PrepareCommit or PrepareAbort state, or already completed if no partition requires a marker.
+    /// </summary>
     public Transaction Next(Transaction current, TransactionFailpoints failpoints, long wallClockMs)
     {
         Invariant.Check(!HasOwnEpoch || !failpoints.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);

@@ -27,8 +27,8 @@ public sealed record PendingMarkers(
 )
 {
     /// <summary>
-    /// The offset after the record with the outcome. With older clients only this tells the transaction from the next one, which has the
-    /// same epoch.
+    /// The log offset after the record that decided the outcome. With older clients, only this distinguishes the transaction from the next
+    /// one, which has the same epoch.
     /// </summary>
     public required long DecisionEndOffset { get; init; }
 }

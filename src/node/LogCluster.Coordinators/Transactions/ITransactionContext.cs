@@ -2,16 +2,16 @@ using LogCluster.Coordinators.Shards;
 
 namespace LogCluster.Coordinators.Transactions;
 
-/// <summary>The node, as its transaction coordinator sees it. Thread-safe.</summary>
+/// <summary>The node services that the transaction coordinator uses. Thread-safe.</summary>
 public interface ITransactionContext : ICoordinatorContext
 {
     /// <summary>The level of the feature <c>transaction.version</c> in the cluster.</summary>
     short TransactionVersion { get; }
 
-    /// <summary>A producer id that was never used before; null while no controller hands one out.</summary>
+    /// <summary>Allocates an unused producer id; null if no controller can provide one now.</summary>
     ValueTask<long?> NextProducerIdAsync();
 
-    /// <summary>The outcome of a transaction is committed. Called on the thread of the shard.</summary>
+    /// <summary>Called on the shard's thread when a transaction's outcome has been committed to the log.</summary>
     /// <param name="duration">From its first partition until its outcome was decided.</param>
     void OnEnded(string transactionalId, TransactionResult result, TimeSpan duration, int partitionCount) { }
 }

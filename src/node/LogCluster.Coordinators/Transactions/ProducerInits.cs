@@ -3,7 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// Rules of InitProducerId for a known transactional id. A producer that names its id and epoch wants to continue after an error (KIP-360).
+/// The InitProducerId rules for an existing transactional id. A producer that supplies its id and epoch is resuming after an error
+/// (KIP-360).
 /// </summary>
 internal static class ProducerInits
 {
@@ -12,7 +13,8 @@ internal static class ProducerInits
         init.Known is not { } known || Names(current, known) || IsRetry(current, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
 
     /// <summary>
-    /// The producer asked with this epoch before, and did not get the response. Another producer would have erased that epoch.
+    /// Returns whether the producer is retrying with its previous epoch after a lost response. A newer producer would have cleared that
+    /// epoch.
     /// </summary>
     public static bool IsRetry(Transaction current, ProducerInit init)
     {
@@ -30,7 +32,7 @@ internal static class ProducerInits
     private static bool Names(Transaction current, (long ProducerId, short ProducerEpoch) known) =>
         known == (current.ProducerId, current.ProducerEpoch);
 
-    /// <summary>The next epoch, or epoch 0 of a fresh id.</summary>
+    /// <summary>Returns the Empty state with a bumped epoch, or with epoch 0 of a new producer id.</summary>
     public static Transaction Next(Transaction current, ProducerInit init, long? freshProducerId, long wallClockMs) =>
         Same(current, init.TimeoutMs, wallClockMs) with
         {
@@ -40,7 +42,7 @@ internal static class ProducerInits
             ProducerEpoch = freshProducerId is null ? (short)(current.ProducerEpoch + 1) : (short)0,
         };
 
-    /// <summary>The epoch that the producer did not learn yet.</summary>
+    /// <summary>Returns the Empty state with an unchanged epoch, for a producer that has not received that epoch yet.</summary>
     public static Transaction Same(Transaction current, int timeoutMs, long wallClockMs) =>
         current with
         {
@@ -53,7 +55,7 @@ internal static class ProducerInits
 
 /// <summary>A request for a producer id and epoch.</summary>
 /// <param name="Known">The producer id and epoch that the client has; null for a new client.</param>
-/// <param name="FreshProducerId">Set after the command has said that it needs one.</param>
+/// <param name="FreshProducerId">An unused producer id, supplied when the command is rerun after requesting one.</param>
 internal sealed record ProducerInit(
     string TransactionalId,
     int TimeoutMs,
@@ -64,7 +66,7 @@ internal sealed record ProducerInit(
 /// <summary>The producer id and epoch that a client uses from now on, or why it gets none.</summary>
 internal readonly record struct ProducerGrant(ErrorCode Error, long ProducerId, short ProducerEpoch)
 {
-    /// <summary>The command needs a producer id that was never used, and has to run again with one.</summary>
+    /// <summary>The result with which a command requests to be rerun with an unused producer id.</summary>
     public static ProducerGrant NeedsProducerId { get; } = new(ErrorCode.UnknownProducerId, Transaction.NoProducerId, Transaction.NoEpoch);
 
     public static ProducerGrant Rejected(ErrorCode error) => new(error, Transaction.NoProducerId, Transaction.NoEpoch);

@@ -13,6 +13,7 @@ public static class QueueParticipants
 
     private const char Separator = ':';
 
+    /// <summary>Returns the pseudo-partition that represents a queue in a transaction.</summary>
     /// <param name="topic">The topic that stores the queue; empty for a temporary queue.</param>
     public static TopicPartition Of(string topic, Uuid queue, int partition) => new($"{topic}{Separator}{queue}", partition);
 

@@ -15,10 +15,10 @@ internal sealed record Transaction(string Id)
 
     public const short NoEpoch = -1;
 
-    /// <summary>The last epoch that a producer gets. One more remains for the coordinator, to fence that producer.</summary>
+    /// <summary>The highest epoch granted to a producer. The coordinator reserves one more to fence that producer.</summary>
     public const short EpochMax = short.MaxValue - 1;
 
-    /// <summary>The first version of transactions in which each has an epoch of its own (KIP-890).</summary>
+    /// <summary>The first transaction protocol version that bumps the epoch for every transaction (KIP-890).</summary>
     public const short OwnEpochVersion = 2;
 
     public long ProducerId { get; init; } = NoProducerId;
@@ -53,10 +53,10 @@ internal sealed record Transaction(string Id)
 
     public long UpdatedMs { get; init; }
 
-    /// <summary>The version of transactions that the producer uses.</summary>
+    /// <summary>The transaction protocol version that the producer uses.</summary>
     public short ClientVersion { get; init; }
 
-    /// <summary>The outcome is decided, and markers are on their way to the partitions.</summary>
+    /// <summary>Whether the outcome is decided and its markers are still being written.</summary>
     public bool IsEnding => State is TransactionState.PrepareCommit or TransactionState.PrepareAbort;
 
     public bool IsCommitting => State is TransactionState.PrepareCommit or TransactionState.CompleteCommit;
@@ -65,7 +65,7 @@ internal sealed record Transaction(string Id)
     public (long ProducerId, short ProducerEpoch) NextProducer =>
         NextProducerId == NoProducerId ? (ProducerId, ProducerEpoch) : (NextProducerId, (short)0);
 
-    /// <summary>The next state of this id, written at a time.</summary>
+    /// <summary>Returns a copy in the given state, with a new update timestamp.</summary>
     public Transaction To(TransactionState state, long wallClockMs) =>
         this with
         {
@@ -74,7 +74,7 @@ internal sealed record Transaction(string Id)
             UpdatedMs = wallClockMs,
         };
 
-    /// <summary>Every partition has its marker.</summary>
+    /// <summary>Returns the CompleteCommit or CompleteAbort state, for use once every partition has its marker.</summary>
     public Transaction Completed(long wallClockMs)
     {
         Invariant.Check(IsEnding);
@@ -89,7 +89,7 @@ internal sealed record Transaction(string Id)
     }
 }
 
-/// <summary>The states of a transactional id, with Kafka's numbers. Their names are those of ListTransactions.</summary>
+/// <summary>The states of a transactional id, with Kafka's numeric values. ListTransactions returns their names.</summary>
 internal enum TransactionState : sbyte
 {
     Empty = 0,
@@ -142,7 +142,7 @@ internal static class TransactionRecords
     private static ReadOnlyMemory<byte> Key(string id) => VersionPrefix.Encode(new TransactionLogKey { TransactionalId = id }, KeyVersion);
 
     /// <summary>
-    /// The value is null for a tombstone. Throws <see cref="InvalidDataException"/> for a record that no coordinator writes.
+    /// Decodes a record; the transaction is null for a tombstone. Throws <see cref="InvalidDataException"/> for an invalid record.
     /// </summary>
     public static (string Id, Transaction? Transaction) Read(in AppliedRecord record)
     {

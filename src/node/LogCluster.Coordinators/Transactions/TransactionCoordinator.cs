@@ -47,7 +47,7 @@ public sealed class TransactionCoordinator : ICoordinator
         set => _shards.PartitionCount = value;
     }
 
-    /// <summary>Lets the simulator look at the shards that this node leads.</summary>
+    /// <summary>The shards that this node leads, exposed for the simulator.</summary>
     internal IEnumerable<Shard<TransactionStateMachine>> Shards => _shards.All;
 
     private StateMachineHost<TransactionStateMachine> Open(IReplicatedLog log)
@@ -152,7 +152,7 @@ public sealed class TransactionCoordinator : ICoordinator
             );
     }
 
-    /// <summary>The partitions of the open transaction of a producer.</summary>
+    /// <summary>Validates a producer, and returns the partitions in its open transaction.</summary>
     public Task<(ErrorCode Error, ImmutableSortedSet<TopicPartition> Added)> VerifyPartitionsAsync(TransactionalProducer producer)
     {
         return producer.TransactionalId.Length == 0
@@ -201,8 +201,8 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
-    /// Some partitions of a transaction have their marker, or were deleted. NOT_COORDINATOR when another coordinator takes care of the
-    /// transaction; after other errors the caller reports them again.
+    /// Records that partitions have received their marker or were deleted. Returns NOT_COORDINATOR if another coordinator has taken over;
+    /// after any other error, the caller must retry.
     /// </summary>
     public async Task<ErrorCode> OnMarkersWrittenAsync(PendingMarkers pending, IReadOnlyCollection<TopicPartition> partitions)
     {
@@ -242,8 +242,8 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
-    /// The markers of committed transactions that a partition of <c>__transaction_state</c> still has to write; null if this node cannot
-    /// serve it now. The offset tells two transactions apart.
+    /// Lists the commit markers that a <c>__transaction_state</c> partition has yet to write; null if this node cannot serve it now. The
+    /// offset identifies the transaction.
     /// </summary>
     public Task<List<(long Offset, TopicPartition Partition)>?> ListUnmarkedAsync(int shard) =>
         _shards.RunAsync(shard, (machine, _) => machine.ListUnmarked(), _ => null, _settings.CommitTimeout, mayWrite: false);
@@ -273,7 +273,8 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
-    /// Counts the transactions of all shards, for the metrics. Null while a shard is being loaded, because less would look healthy.
+    /// Counts the transactions of all shards for metrics. Returns null while a shard is loading, because a partial count would look
+    /// healthy.
     /// </summary>
     public async Task<TransactionStats?> CountAsync()
     {
@@ -313,8 +314,8 @@ public sealed class TransactionCoordinator : ICoordinator
     }
 
     /// <summary>
-    /// Tries again while the last transaction of the id ends. Kafka returns CONCURRENT_TRANSACTIONS at once, and its clients then pause for
-    /// longer than the markers usually need.
+    /// Retries an operation while the id's previous transaction is completing. Kafka returns CONCURRENT_TRANSACTIONS immediately, and
+    /// clients then back off for longer than the markers usually take.
     /// </summary>
     private async Task<TReply> AfterEndAsync<TReply>(string transactionalId, Func<Task<TReply>> attempt, Func<TReply, ErrorCode> errorOf)
     {

@@ -38,7 +38,7 @@ internal static class TransactionDescriptions
         };
 }
 
-/// <summary>Transactional ids by the state of their transaction, and how long the oldest open transaction has been open.</summary>
+/// <summary>The number of transactional ids in each state, and the age of the oldest open transaction.</summary>
 public sealed record TransactionStats(IReadOnlyDictionary<string, long> States, TimeSpan OldestDuration)
 {
     internal static TransactionStats Of(IEnumerable<Transaction> transactions, long wallClockMs)

@@ -1,8 +1,8 @@
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// The rules behind the guarantees of the transaction coordinator, each a pure function. Production uses this class alone. The simulator
-/// replaces single rules with wrong ones, to prove that its checks notice.
+/// The transaction coordinator's safety rules, each a pure function. Production uses only this class. The simulator overrides individual
+/// rules to inject bugs, and verifies that its checks detect them.
 /// </summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class TransactionFailpoints
@@ -10,28 +10,35 @@ internal class TransactionFailpoints
 {
     public static readonly TransactionFailpoints None = new();
 
-    /// <summary>A producer with another epoch has been fenced, or belongs to an earlier transaction.</summary>
+    /// <summary>Returns whether a producer epoch is current. Any other epoch is fenced, or belongs to an earlier transaction.</summary>
     public virtual bool IsCurrent(short epoch, short current) => epoch == current;
 
-    /// <summary>A producer with its last epoch needs another id, because one more epoch remains only to fence it.</summary>
+    /// <summary>Returns whether a producer requires a new id, because its only remaining epoch is reserved for fencing.</summary>
     public virtual bool IsExhausted(short epoch) => epoch >= Transaction.EpochMax;
 
-    /// <summary>A new coordinator cannot know which partitions have their markers already, so it sends all of them again.</summary>
+    /// <summary>
+    /// Returns whether a new coordinator must resend a transaction's markers. It resends all, because it cannot know which were written.
+    /// </summary>
     public virtual bool MustSendAgain(Transaction transaction) => transaction.IsEnding;
 
-    /// <summary>The next transaction of a producer begins when every partition has the marker of the last one.</summary>
+    /// <summary>Allows a producer's next transaction only after every partition has the previous transaction's marker.</summary>
     public virtual bool MayBegin(Transaction last) => !last.IsEnding;
 
     /// <summary>A transaction is complete when no partition waits for its marker.</summary>
     public virtual bool IsComplete(int unmarkedCount) => unmarkedCount == 0;
 
-    /// <summary>A repeated EndTxn gets the response to the first one only if it asks for the same outcome.</summary>
+    /// <summary>Returns whether a repeated EndTxn requests the same outcome. Only then does it receive the original response.</summary>
     public virtual bool IsSameOutcome(bool isCommit, bool wasCommit) => isCommit == wasCommit;
 
-    /// <summary>The epoch of the markers, and of the next transaction: above that of every record of this one.</summary>
+    /// <summary>
+    /// Returns the epoch for the markers and the next transaction. It exceeds the epoch of every record in the ending transaction.
+    /// </summary>
     public virtual short EpochAfter(short epoch) => (short)Math.Min(epoch + 1, short.MaxValue);
 
-    /// <summary>Kafka gives the largest timeout to a two-phase commit (KIP-939), which only its outer coordinator may end.</summary>
+    /// <summary>
+    /// Returns whether a transaction has exceeded its timeout. Kafka uses the maximum timeout for a two-phase commit (KIP-939), which only
+    /// its external coordinator may end.
+    /// </summary>
     public virtual bool HasTimedOut(Transaction transaction, long openMs) =>
         transaction.TimeoutMs != int.MaxValue && openMs > transaction.TimeoutMs;
 }

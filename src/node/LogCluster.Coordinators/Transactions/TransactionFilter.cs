@@ -10,7 +10,7 @@ internal sealed class TransactionFilter
     /// <summary>The step limit for all ids of one request. Reaching it takes less than a second.</summary>
     private const long PatternStepsMax = 100_000_000;
 
-    /// <summary>Kafka's states that no record has.</summary>
+    /// <summary>Kafka's transient states, which are valid in filters but are never stored.</summary>
     private static readonly string[] PassingStates = ["Dead", "PrepareEpochFence"];
 
     private readonly HashSet<TransactionState> _states = [];
@@ -20,8 +20,7 @@ internal sealed class TransactionFilter
     private readonly bool _hasStates;
 
     /// <summary>
-    /// Takes the conditions of a request. Throws <see cref="FormatException"/> when the pattern is too large or not a valid regular
-    /// expression.
+    /// Parses a request's filters. Throws <see cref="FormatException"/> if the pattern is too large or is not a valid regular expression.
     /// </summary>
     public TransactionFilter(ListTransactionsRequest request)
     {
@@ -44,7 +43,7 @@ internal sealed class TransactionFilter
     /// <summary>State filters in the request that name no known state.</summary>
     public List<string> UnknownStates { get; } = [];
 
-    /// <summary>All filters but the pattern, which is too slow for the loop of a shard.</summary>
+    /// <summary>Applies all filters except the id pattern, which is too slow to run in a shard's loop.</summary>
     public bool Matches(Transaction transaction, long wallClockMs) =>
         (!_hasStates || _states.Contains(transaction.State))
         && (_producerIds.Count == 0 || _producerIds.Contains(transaction.ProducerId))

@@ -28,7 +28,7 @@ public sealed record TransactionSettings
 
     internal TransactionFailpoints Failpoints { get; init; } = TransactionFailpoints.None;
 
-    /// <summary>The rules of the hosts that run the shards.</summary>
+    /// <summary>The failpoints for the state machine hosts that run the shards.</summary>
     internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.None;
 
     public static TransactionSettings From(NodeConfig config) =>
@@ -41,5 +41,5 @@ public sealed record TransactionSettings
         };
 }
 
-/// <summary>A producer as it names itself in requests about its transaction.</summary>
+/// <summary>Identifies a producer in transaction requests.</summary>
 public readonly record struct TransactionalProducer(string TransactionalId, long ProducerId, short ProducerEpoch);

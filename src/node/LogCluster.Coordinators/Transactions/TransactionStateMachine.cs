@@ -20,12 +20,14 @@ internal sealed class TransactionStateMachine(
     Action<PendingMarkers> sendMarkers
 ) : IStateMachine
 {
-    /// <summary>An id that was used within this time never makes room for another.</summary>
+    /// <summary>How long a transactional id must be idle before a new id may evict it.</summary>
     private const int IdleMsMin = 3_600_000;
 
     private static int ChangesPerTurnMax => Knob.Of(200);
 
-    /// <summary>A quarter of the smallest segment. The host refuses a decision that does not fit into a segment.</summary>
+    /// <summary>
+    /// The maximum bytes written per turn: a quarter of the smallest segment, because the host rejects a decision that exceeds a segment.
+    /// </summary>
     private static int TurnBytesMax => Knob.Of(256 << 10);
 
     private HostTimers? _timers;
@@ -40,7 +42,10 @@ internal sealed class TransactionStateMachine(
 
     private long WallClockMs => Timers.WallClockMs;
 
-    /// <summary>Skips unreadable records of the log. A record that a command of this leader has just written must be readable.</summary>
+    /// <summary>
+    /// Applies a record. During loading, unreadable records are reported and skipped. A record that this leader has just written must be
+    /// readable.
+    /// </summary>
     public void Apply(AppliedRecord record)
     {
         try
@@ -109,7 +114,9 @@ internal sealed class TransactionStateMachine(
         return Write(ProducerInits.Next(current, init, isExhausted ? init.FreshProducerId : null, WallClockMs), ProducerGrant.OfNext);
     }
 
-    /// <summary>Starts a new id in place of the longest idle one with this prefix, which so expires early. Null if none is idle.</summary>
+    /// <summary>
+    /// Initializes a new transactional id by evicting the longest idle id with this prefix. Returns null if none can be evicted.
+    /// </summary>
     public Decision<ProducerGrant>? InitInPlaceOfIdle(ProducerInit init, string prefix)
     {
         var (wallClockMs, weight) = (WallClockMs, TransactionTable.WeightOf(init.TransactionalId));
@@ -129,7 +136,7 @@ internal sealed class TransactionStateMachine(
             };
     }
 
-    /// <summary>Adds partitions to the transaction, which begins with the first.</summary>
+    /// <summary>Adds partitions to the producer's transaction. The first partition starts the transaction.</summary>
     public Decision<ErrorCode> AddPartitions(
         TransactionalProducer producer,
         IReadOnlyCollection<TopicPartition> partitions,
@@ -157,7 +164,9 @@ internal sealed class TransactionStateMachine(
         );
     }
 
-    /// <summary>Says which of the partitions belong to the open transaction; the others get TRANSACTION_ABORTABLE (KIP-890).</summary>
+    /// <summary>
+    /// Returns the partitions in the producer's open transaction. The caller rejects others with TRANSACTION_ABORTABLE (KIP-890).
+    /// </summary>
     public Decision<(ErrorCode Error, ImmutableSortedSet<TopicPartition> Added)> VerifyPartitions(TransactionalProducer producer)
     {
         var entry = Table.Find(producer.TransactionalId);
@@ -199,7 +208,8 @@ internal sealed class TransactionStateMachine(
     }
 
     /// <summary>
-    /// Partitions have the marker of the transaction that ends, or no longer exist. After the last one the next transaction may begin.
+    /// Records that partitions have their marker or no longer exist. After the last one, it completes the transaction, so that the next may
+    /// begin.
     /// </summary>
     public Decision<ErrorCode> OnMarkersWritten(PendingMarkers pending, IReadOnlyCollection<TopicPartition> partitions)
     {
@@ -227,7 +237,7 @@ internal sealed class TransactionStateMachine(
         return Reply(entry, TransactionDescriptions.Described(transactionalId, entry));
     }
 
-    /// <summary>The reply depends on everything that has been applied.</summary>
+    /// <summary>Lists the transactions that match a filter. The reply waits until all applied records are committed.</summary>
     public Decision<(ErrorCode Error, List<ListTransactionsResponse.ListedTransaction> States)> List(TransactionFilter filter) =>
         (
             ErrorCode.None,
@@ -237,7 +247,9 @@ internal sealed class TransactionStateMachine(
                 .ToList()
         );
 
-    /// <summary>The partitions that lack the marker of a commit, each with the end of the record that has decided it.</summary>
+    /// <summary>
+    /// Lists the partitions that lack a commit marker, each with the log offset after the record that decided the commit.
+    /// </summary>
     public Decision<List<(long, TopicPartition)>?> ListUnmarked() =>
         (
             from entry in Table.All
@@ -246,7 +258,7 @@ internal sealed class TransactionStateMachine(
             select (entry.EndOffset, partition)
         ).ToList();
 
-    /// <summary>The reply depends on nothing, so metrics do not wait for replicas.</summary>
+    /// <summary>Counts the transactions for metrics. The reply does not wait for replication.</summary>
     public Decision<TransactionStats?> Count() =>
         new([], TransactionStats.Of(Table.All.Select(entry => entry.Transaction), WallClockMs)) { DependsOnOffset = 0 };
 
@@ -290,8 +302,8 @@ internal sealed class TransactionStateMachine(
     }
 
     /// <summary>
-    /// Aborts an open transaction with an epoch that its producer does not have. The producer may ask for that epoch and continue, until
-    /// another one gets the next.
+    /// Aborts an open transaction and bumps the epoch, which fences its producer. That producer may request the new epoch and resume,
+    /// unless another producer takes over first.
     /// </summary>
     private Transaction Fence(TransactionEntry entry)
     {
@@ -305,9 +317,7 @@ internal sealed class TransactionStateMachine(
         };
     }
 
-    /// <summary>
-    /// Called when the outcome is committed. The receiver sends the markers of each outcome once, however often it is asked.
-    /// </summary>
+    /// <summary>Requests a transaction's markers once its outcome is committed. The marker sender deduplicates repeated requests.</summary>
     private void SendMarkers(string transactionalId)
     {
         if (Table.Find(transactionalId) is not { Transaction: { IsEnding: true } ending } entry)
@@ -328,7 +338,8 @@ internal sealed class TransactionStateMachine(
     }
 
     /// <summary>
-    /// A producer may continue with version 2 after the cluster was downgraded. Only the tags hold its version and its next producer id.
+    /// Encodes a transaction's record. It retains tagged fields for a producer that still uses version 2 after a cluster downgrade, because
+    /// only they store its version and next producer id.
     /// </summary>
     private StateRecord RecordOf(Transaction transaction) =>
         TransactionRecords.Of(
@@ -345,7 +356,7 @@ internal sealed class TransactionStateMachine(
                 : null,
         };
 
-    /// <summary>The outcome of a transaction is committed.</summary>
+    /// <summary>Reports a transaction's committed outcome, and starts sending its markers.</summary>
     private void OnEnding(Transaction ended, TransactionResult result)
     {
         Invariant.Check(ended.IsEnding);
@@ -353,7 +364,7 @@ internal sealed class TransactionStateMachine(
         SendMarkers(ended.Id);
     }
 
-    /// <summary>A reply that changes nothing.</summary>
+    /// <summary>Builds a read-only reply, which waits until the transactional id's latest record is committed.</summary>
     private Decision<TReply> Reply<TReply>(TransactionEntry? entry, TReply reply) =>
         new([], reply) { DependsOnOffset = entry?.EndOffset ?? Table.RemovalEndOffset };
 }

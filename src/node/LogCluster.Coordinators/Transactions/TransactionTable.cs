@@ -5,7 +5,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// All transactional ids of one partition of <c>__transaction_state</c>, as its records describe them. Logged state changes nowhere else.
+/// All transactional ids of one <c>__transaction_state</c> partition, built from its records. Persistent transaction state changes only
+/// here.
 /// </summary>
 internal sealed class TransactionTable
 {
@@ -19,7 +20,9 @@ internal sealed class TransactionTable
 
     public TenantCounts Counts { get; } = new();
 
-    /// <summary>How often an id counts in the limit of its tenant. A long one takes the memory of several.</summary>
+    /// <summary>
+    /// Returns how many units an id consumes of its tenant's limit. A long id counts as several, because it uses more memory.
+    /// </summary>
     public static int WeightOf(string id) => 1 + (id.Length / 256);
 
     public TransactionEntry? Find(string id) => _entries.GetValueOrDefault(id);
@@ -56,11 +59,12 @@ internal sealed class TransactionTable
     }
 }
 
-/// <summary>A transactional id, and what its coordinator remembers beside the log.</summary>
+/// <summary>A transactional id's stored state, together with the coordinator's transient state for it.</summary>
 internal sealed class TransactionEntry(Transaction first)
 {
     /// <summary>
-    /// A producer has one or two requests that wait. The oldest of more have timed out, or belong to producers that ended.
+    /// The maximum number of waiting requests. A producer has one or two, so any older ones have timed out or belong to terminated
+    /// producers.
     /// </summary>
     public const int WaitingMax = 10;
 
@@ -71,10 +75,10 @@ internal sealed class TransactionEntry(Transaction first)
 
     public Transaction Transaction { get; private set; } = first;
 
-    /// <summary>The offset after its newest record. Every reply about it depends on that.</summary>
+    /// <summary>The log offset after this id's latest record. Replies about the id wait until this offset is committed.</summary>
     public long EndOffset { get; private set; }
 
-    /// <summary>The partitions that still wait for the marker of the transaction that ends.</summary>
+    /// <summary>The partitions that have not yet received the ending transaction's marker.</summary>
     public SortedSet<TopicPartition> Unmarked { get; private set; } = [];
 
     public void Apply(Transaction transaction, long endOffset)
@@ -87,8 +91,8 @@ internal sealed class TransactionEntry(Transaction first)
     }
 
     /// <summary>
-    /// For how long the transaction has been open. Its start is stored as a time of day, so that it outlives a coordinator. After the wall
-    /// clock has stepped back that says too little, and the time for which this coordinator has watched the transaction counts.
+    /// Returns how long the transaction has been open. Its start is stored as wall-clock time, so that it survives a failover. A backward
+    /// clock step would understate the age, so the time observed by this coordinator is a lower bound.
     /// </summary>
     public long MeasureOpenMs(long wallClockMs, long monotonicMs)
     {
@@ -96,7 +100,7 @@ internal sealed class TransactionEntry(Transaction first)
         return Math.Max(wallClockMs - Transaction.StartedMs, monotonicMs - _seenOpenAtMs.Value);
     }
 
-    /// <summary>A request waits until the transaction that ends is complete.</summary>
+    /// <summary>Returns a deferred reply that is resolved when the ending transaction completes.</summary>
     public DeferredReply<bool> WaitForEnd()
     {
         var waiting = new DeferredReply<bool>();
@@ -104,10 +108,10 @@ internal sealed class TransactionEntry(Transaction first)
         return waiting;
     }
 
-    /// <summary>Lets the waiting requests continue.</summary>
+    /// <summary>Releases all waiting requests, because the transaction has completed.</summary>
     public IReadOnlyList<DeferredReply> ResolveWaiting() => Resolve(true, left: 0);
 
-    /// <summary>Ends the wait of the oldest requests.</summary>
+    /// <summary>Releases the oldest waiting requests beyond the limit, with the result false.</summary>
     public IReadOnlyList<DeferredReply> ResolveTooMany() => Resolve(false, left: WaitingMax);
 
     private List<DeferredReply> Resolve(bool hasEnded, int left)

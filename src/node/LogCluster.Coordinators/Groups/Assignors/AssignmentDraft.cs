@@ -28,7 +28,7 @@ internal sealed class AssignmentDraft
 
     public OrderedDictionary<Uuid, DraftTopic> Topics { get; } = [];
 
-    /// <summary>The part of its last target that the member could keep.</summary>
+    /// <summary>Returns the partitions of a member's previous target assignment that still exist and that it still subscribes to.</summary>
     public IEnumerable<TopicIdPartition> StillValid(DraftMember member) =>
         member.Subscriber.Previous.Where(partition =>
             member.TopicIds.Contains(partition.TopicId) && (uint)partition.Partition < Topics[partition.TopicId].PartitionCount
@@ -51,7 +51,7 @@ internal sealed record DraftTopic(Uuid Id, int PartitionCount, List<DraftMember>
     public IEnumerable<TopicIdPartition> Partitions => PartitionLists.Of(Id, Enumerable.Range(0, PartitionCount));
 }
 
-/// <summary>A member and the partitions that it has got so far.</summary>
+/// <summary>A member and the partitions assigned to it so far.</summary>
 internal sealed class DraftMember(Subscriber subscriber, int index)
 {
     private readonly Dictionary<Uuid, Stack<int>> _partitions = [];

@@ -1,8 +1,8 @@
 namespace LogCluster.Coordinators.Groups.Assignors;
 
 /// <summary>
-/// The assignor <c>range</c> (KIP-848): each subscriber gets consecutive partitions of each topic. Topics of equal size and with the same
-/// subscribers are divided alike, as joins need it. Static members keep their place across restarts.
+/// The <c>range</c> assignor (KIP-848), which gives each subscriber consecutive partitions of each topic. Topics with equal partition
+/// counts and subscribers are co-partitioned, as joins require. Static members retain their position across restarts.
 /// </summary>
 internal static class RangeAssignor
 {

@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Assignors;
 
 /// <summary>
-/// The assignor <c>simple</c> of share groups (KIP-932). It lays the partitions and the subscribers of a topic along the same line, and
-/// pairs those that overlap. So each partition has a member, each member has work, and the load can even out.
+/// The <c>simple</c> assignor for share groups (KIP-932). For each topic, it divides one interval evenly among the partitions and again
+/// among the subscribers, and pairs those that overlap. Every partition thus has a member, every member has work, and load can even out.
 /// </summary>
 internal static class SimpleAssignor
 {

@@ -3,14 +3,15 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Assignors;
 
 /// <summary>
-/// The assignor <c>uniform</c> (KIP-848). Partitions stay where they are unless a subscriber of their topic has at least two fewer. Each
-/// move lowers the sum of the squared loads, so it ends for any subscriptions, and it leaves its own result unchanged.
+/// The <c>uniform</c> assignor (KIP-848). It retains previous assignments and gives unassigned partitions to the least loaded subscribers.
+/// It then moves a partition only to a subscriber with at least two partitions fewer. Each move reduces the sum of squared loads, so it
+/// always terminates, and rerunning it changes nothing.
 /// </summary>
 internal static class UniformAssignor
 {
     public const string Name = "uniform";
 
-    /// <summary>A move chooses among this many topics, because a member may have thousands.</summary>
+    /// <summary>The maximum number of topics compared for one move, because a member may have thousands.</summary>
     private const int ComparedTopicsMax = 32;
 
     public static void Assign(AssignmentDraft draft)
@@ -46,7 +47,9 @@ internal static class UniformAssignor
         }
     }
 
-    /// <summary>Moves partitions from the fullest member to the emptiest that can take one. False if nothing moved.</summary>
+    /// <summary>
+    /// Moves partitions from the most loaded members to the least loaded eligible members. Returns false if nothing moved.
+    /// </summary>
     private static bool Balance(IEnumerable<DraftMember> members)
     {
         var byLoad = new SortedSet<DraftMember>(members, Comparer<DraftMember>.Create((left, right) => left.Rank.CompareTo(right.Rank)));

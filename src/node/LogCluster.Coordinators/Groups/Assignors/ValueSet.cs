@@ -3,7 +3,7 @@ using LogCluster.Metadata.Images;
 
 namespace LogCluster.Coordinators.Groups.Assignors;
 
-/// <summary>A sorted set in one array. Immutable, and equal by value, so records that hold one are too.</summary>
+/// <summary>An immutable sorted set backed by an array. It has value equality, so records that contain it also compare by value.</summary>
 internal sealed class ValueSet<T>(IEnumerable<T> items) : IReadOnlyCollection<T>, IEquatable<ValueSet<T>>
 {
     private static readonly IComparer<T> Order = StringComparer.Ordinal as IComparer<T> ?? Comparer<T>.Default;
@@ -47,14 +47,14 @@ internal static class PartitionLists
             ),
         ];
 
-    /// <summary>Leaves out deleted topics.</summary>
+    /// <summary>Converts topic ids to topic names, omitting deleted topics.</summary>
     public static IEnumerable<TopicPartition> WithNames(this IEnumerable<TopicIdPartition> partitions, MetadataImage image) =>
         from partition in partitions
         let name = image.TopicNamesById.GetValueOrDefault(partition.TopicId)
         where name is not null
         select new TopicPartition(name, partition.Partition);
 
-    /// <summary>Leaves out unknown topics.</summary>
+    /// <summary>Converts topic names to topic ids, omitting unknown topics.</summary>
     public static IEnumerable<TopicIdPartition> WithIds(this IEnumerable<TopicPartition> partitions, MetadataImage image) =>
         from partition in partitions
         let topic = image.FindTopic(partition.Topic)

@@ -50,9 +50,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public int Generation { get; set; }
 
-    /// <summary>
-    /// The kind of the members, such as consumer or connect. Null for a simple group, which has offsets but never had members.
-    /// </summary>
+    /// <summary>The protocol type, such as consumer or connect. Null for a simple group, which has offsets but never had members.</summary>
     public string? ProtocolType { get; private set; }
 
     public string? Protocol { get; set; }
@@ -73,7 +71,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>True when a member joined since the delay of the initial rebalance was last extended.</summary>
     public bool MemberJoinedInitially { get; set; }
 
-    /// <summary>A pause has replaced the assignment of this generation; null if another coordinator began it.</summary>
+    /// <summary>
+    /// Whether a pause replaced this generation's assignment with an empty one; null if a previous coordinator started the generation.
+    /// </summary>
     public bool? IsEmptied { get; set; }
 
     public HostTimer? JoinTimer { get; set; }
@@ -106,7 +106,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public bool IsPendingMember(string memberId) => _pendingMembers.ContainsKey(memberId);
 
-    /// <summary>A new member received its id and must join again with it (KIP-394). <paramref name="expiry"/> limits the wait.</summary>
+    /// <summary>
+    /// Registers a new member that has received its id and must rejoin with it (KIP-394). <paramref name="expiry"/> limits the wait.
+    /// </summary>
     public void AddPendingMember(string memberId, HostTimer expiry) => _pendingMembers.Add(memberId, expiry);
 
     public void RemovePendingMember(string memberId)
@@ -145,7 +147,9 @@ internal sealed class ClassicGroup(string id) : Group(id)
         LeaderId ??= member.Id;
     }
 
-    /// <summary>The member's pending requests must have been completed before.</summary>
+    /// <summary>
+    /// Removes a member, and selects another leader if necessary. The member's pending requests must already be completed.
+    /// </summary>
     public void Remove(ClassicMember member)
     {
         Invariant.Check(member.PendingJoin is null && member.PendingSync is null);
@@ -157,7 +161,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
             LeaderId = _members.Count > 0 ? _members.GetAt(0).Key : null;
     }
 
-    /// <summary>A static member returned with another id and takes the place of the old one.</summary>
+    /// <summary>Replaces a static member that has rejoined with a new member id, preserving its position and leadership.</summary>
     public void Replace(ClassicMember old, ClassicMember replacement)
     {
         Invariant.Check(
@@ -269,14 +273,16 @@ internal sealed class ClassicGroup(string id) : Group(id)
             Sessions.Restart(this, member, member.SessionTimeoutMs, decision);
     }
 
-    /// <summary>Says whether offsets of this group may be deleted. Only consumers reveal which topics they read.</summary>
+    /// <summary>
+    /// Rejects offset deletion for a non-empty group that is not a consumer group, because only consumers reveal their subscriptions.
+    /// </summary>
     public override ErrorCode ValidateOffsetDeletion() => IsEmpty || IsConsumerGroup ? ErrorCode.None : ErrorCode.NonEmptyGroup;
 
     public override long? RetentionStartMs(CommittedOffset offset)
     {
         if (ProtocolType is null)
             return offset.CommitTimestampMs;
-        // Kafka counts only from the last member's leaving, and so deletes a later commit, such as a reset, before its time.
+        // Kafka counts only from the last member's departure, so it expires a later commit, such as a reset, too early.
         if (IsEmpty)
             return Math.Max(StateTimestampMs ?? 0, offset.CommitTimestampMs);
         return State == ClassicGroupState.Stable && IsConsumerGroup && SubscribedTopics is not null ? offset.CommitTimestampMs : null;

@@ -42,10 +42,12 @@ internal sealed class ClassicMember
 
     public bool IsStatic => InstanceId is not null;
 
-    /// <summary>A member with a pending request counts as alive. A new member does not, because its client may be gone.</summary>
+    /// <summary>
+    /// Whether the member counts as alive because it has a pending request. A new member does not, because its client may be gone.
+    /// </summary>
     public bool IsExcusedFromHeartbeat => !IsNew && (PendingJoin is not null || PendingSync is not null);
 
-    /// <summary>An estimate of its memory. The assignment keeps the group's record alive, which has the metadata again.</summary>
+    /// <summary>The member's estimated memory use. The assignment keeps the group's record alive, so the metadata counts twice.</summary>
     public long SizeBytes =>
         500
         + (2L * (Id.Length + (InstanceId?.Length ?? 0) + ClientId.Length + ProtocolType.Length + Assignment.Length))
@@ -68,7 +70,8 @@ internal sealed class ClassicMember
         };
 
     /// <summary>
-    /// Takes over what a record says about this member. A record has only the chosen protocol, so a longer list may stay.
+    /// Updates this member from its stored record. A record contains only the selected protocol, so a longer list that includes it is
+    /// retained.
     /// </summary>
     public void UpdateFrom(ClassicMember recorded)
     {

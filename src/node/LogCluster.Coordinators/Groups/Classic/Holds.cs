@@ -3,13 +3,16 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
-/// Holds a classic group of consumers: it rebalances, and the coordinator replaces the leader's assignment by an empty one.
+/// Pauses and resumes classic consumer groups. A pause triggers a rebalance, in which the coordinator replaces the leader's assignment with
+/// an empty one.
 /// </summary>
 internal static class Holds
 {
     private static readonly byte[] NoPartitions = ConsumerProtocol.WriteAssignment([]);
 
-    /// <summary>Kafka Streams needs its own data, too: version 1, no active task, and no standby task.</summary>
+    /// <summary>
+    /// The empty assignment for Kafka Streams, which requires user data: version 1, no active tasks and no standby tasks.
+    /// </summary>
     private static readonly byte[] NoTasks = ConsumerProtocol.WriteAssignment([], new byte[] { 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0 });
 
     /// <summary>Starts a rebalance if a pause has begun or ended since the last one.</summary>
@@ -22,7 +25,7 @@ internal static class Holds
             Rebalances.Prepare(group, new(RebalanceCause.HoldChanged, isHeld ? "it is paused" : "it was resumed"), decision);
     }
 
-    /// <summary>The leader's request, with the assignment that counts.</summary>
+    /// <summary>Returns the leader's SyncGroup request, with empty assignments substituted if the group is paused.</summary>
     public static SyncCommand Apply(ClassicGroup group, SyncCommand sync, GroupDecisionBuilder decision)
     {
         group.IsEmptied = group.IsConsumerGroup && group.IsHeldIn(decision.Image);
@@ -34,7 +37,10 @@ internal static class Holds
             : sync;
     }
 
-    /// <summary>A cooperative member commits and joins again after it has got the empty assignment (KIP-429).</summary>
+    /// <summary>
+    /// Returns whether all members have revoked their partitions. A cooperative member commits and rejoins after receiving the empty
+    /// assignment (KIP-429), so this allows it up to the rebalance timeout.
+    /// </summary>
     public static bool HasRevokedAll(ClassicGroup group, long monotonicMs) =>
         group.State == ClassicGroupState.Stable
         && IsEmptied(group)
@@ -43,7 +49,10 @@ internal static class Holds
             || group.Members.All(member => ConsumerProtocol.ReadSubscription(member.MetadataOf(group.Protocol))?.Owned().Any() != true)
         );
 
-    /// <summary>A new coordinator has only the assignments to go by. At worst that costs an idle group one rebalance.</summary>
+    /// <summary>
+    /// Returns whether a pause emptied the current assignment. A new coordinator infers this from the assignments, which at worst costs an
+    /// idle group one rebalance.
+    /// </summary>
     private static bool IsEmptied(ClassicGroup group) =>
         group.IsEmptied ?? group.Members.All(member => member.Assignment.Span.SequenceEqual(NothingFor(group).Span));
 

@@ -7,7 +7,9 @@ namespace LogCluster.Coordinators.Groups.Classic;
 /// <summary>Decides JoinGroup: whether the member may join, and whether that starts a rebalance.</summary>
 internal static class Joins
 {
-    /// <summary>A cooperative member joins again right after it has revoked partitions, as part of the same rebalance.</summary>
+    /// <summary>
+    /// The time within which a rejoin counts as part of the same rebalance. A cooperative member rejoins right after revoking partitions.
+    /// </summary>
     private const int FollowUpMsMax = 1_000;
 
     public static Decision<JoinGroupResponse> Decide(ClassicGroup group, JoinCommand join, GroupDecisionBuilder decision)
@@ -38,7 +40,8 @@ internal static class Joins
     }
 
     /// <summary>
-    /// During a rebalance only members that have joined again count. If the limit was lowered, the last ones to rejoin are rejected.
+    /// Returns whether a join fits the group size limit. During a rebalance only rejoined members count, so a lowered limit rejects the
+    /// last to rejoin.
     /// </summary>
     private static bool HasRoomFor(ClassicGroup group, string memberId, int sizeMax) =>
         group.State switch
@@ -216,6 +219,7 @@ internal sealed record JoinCommand
 
     public bool IsNewMember => MemberId.Length == 0;
 
+    /// <summary>Copies a JoinGroup request, and generates the id to use if the member is new.</summary>
     /// <param name="uniqueId">A random text that makes the id of a new member unique. The caller provides it, because commands are
     /// deterministic.</param>
     public static JoinCommand From(JoinGroupRequest request, short version, ClientIdentity client, string uniqueId) =>
@@ -225,7 +229,7 @@ internal sealed record JoinCommand
 /// <summary>Responses to JoinGroup.</summary>
 internal static class JoinReplies
 {
-    /// <summary>The current generation. The response to the leader also lists all members.</summary>
+    /// <summary>Builds a successful response for the current generation. The leader's response also lists all members.</summary>
     public static JoinGroupResponse Accepted(ClassicGroup group, string memberId, bool skipAssignment = false) =>
         new()
         {

@@ -12,7 +12,9 @@ internal readonly record struct MemberProtocol(string Name, ReadOnlyMemory<byte>
 /// <summary>Chooses the protocol of a generation: among those that every member supports, the one that most members prefer.</summary>
 internal static class ProtocolSelection
 {
-    /// <summary>The group must have members with a common protocol. In a tie the protocol with the earliest vote wins.</summary>
+    /// <summary>
+    /// Returns the protocol with the most votes; a tie goes to the earliest vote. The members must have a protocol in common.
+    /// </summary>
     public static string Select(IList<ClassicMember> members)
     {
         Invariant.Check(members.Count > 0);

@@ -3,12 +3,12 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
-/// The steps from one generation to the next. All members join, or the longest rebalance timeout passes. The leader then learns all
-/// members, and each member asks for its assignment.
+/// Moves a classic group to its next generation. In PreparingRebalance, it waits until all members join or the longest rebalance timeout
+/// expires. In CompletingRebalance, the leader receives the member list, and each member requests its assignment.
 /// </summary>
 internal static class Rebalances
 {
-    /// <summary>A rebalance that waits longer for its members names them in the log.</summary>
+    /// <summary>How long a rebalance waits before it logs the members that have not rejoined.</summary>
     private const int ReportedWaitMs = 5_000;
 
     public static readonly RebalanceReason AfterDowngrade = new(RebalanceCause.Downgraded, "only members of the classic protocol are left");
@@ -154,7 +154,7 @@ internal static class Rebalances
         Report(group, decision);
     }
 
-    /// <summary>The rebalance has ended.</summary>
+    /// <summary>Reports a completed rebalance to the log and the metrics.</summary>
     public static void Report(ClassicGroup group, GroupDecisionBuilder decision) =>
         group.EndRebalance(group.Generation, group.Members.Count, decision);
 

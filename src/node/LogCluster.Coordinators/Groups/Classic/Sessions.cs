@@ -27,7 +27,7 @@ internal static class Sessions
         return group.State == ClassicGroupState.PreparingRebalance ? ErrorCode.RebalanceInProgress : ErrorCode.None;
     }
 
-    /// <summary>The member is alive: its session now lasts another <paramref name="timeoutMs"/>.</summary>
+    /// <summary>Renews a member's session, so that it expires after another <paramref name="timeoutMs"/>.</summary>
     public static void Restart(ClassicGroup group, ClassicMember member, int timeoutMs, GroupDecisionBuilder decision)
     {
         if (member.Session?.TryPostpone(timeoutMs) == true)
@@ -49,7 +49,9 @@ internal static class Sessions
             Rebalances.CompleteJoin(group, decision);
     }
 
-    /// <summary>Gives every member a full session to send a heartbeat. A group that cannot stay as it is rebalances.</summary>
+    /// <summary>
+    /// Starts a full session for every member of a loaded group. Schedules a rebalance if the group is too large or has no leader.
+    /// </summary>
     public static void Resume(ClassicGroup group, GroupDecisionBuilder decision)
     {
         foreach (var member in group.Members)

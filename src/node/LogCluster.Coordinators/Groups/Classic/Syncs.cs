@@ -38,7 +38,9 @@ internal static class Syncs
             : ErrorCode.None;
     }
 
-    /// <summary>Versions before 5 do not send these fields.</summary>
+    /// <summary>
+    /// Returns whether a protocol field conflicts with the group's. Null matches, because versions before 5 omit these fields.
+    /// </summary>
     private static bool Differs(string? requested, string? known) => requested is not null && known is not null && requested != known;
 
     private static Decision<SyncGroupResponse> Wait(
@@ -68,7 +70,7 @@ internal static class Syncs
         return decision.Defer(waiting);
     }
 
-    /// <summary>A member that the leader omits gets an empty assignment.</summary>
+    /// <summary>Sends the waiting members their assignments. A member that the leader omitted receives an empty assignment.</summary>
     private static void Distribute(
         ClassicGroup group,
         IReadOnlyDictionary<string, ReadOnlyMemory<byte>> assignments,
@@ -91,7 +93,9 @@ internal static class Syncs
             Assignment = assignment,
         };
 
-    /// <summary>A new rebalance interrupts the generation: members that wait for their assignment have to join again.</summary>
+    /// <summary>
+    /// Clears the assignments and fails pending SyncGroup requests when a new rebalance starts, so that the members rejoin.
+    /// </summary>
     public static void Interrupt(ClassicGroup group, ErrorCode error, GroupDecisionBuilder decision)
     {
         foreach (var member in group.Members)
@@ -103,7 +107,8 @@ internal static class Syncs
     }
 
     /// <summary>
-    /// Removes members that do not ask for their assignment within the rebalance timeout. They would own partitions without reading them.
+    /// Schedules the removal of members that do not send SyncGroup within the rebalance timeout. They would own partitions without reading
+    /// them.
     /// </summary>
     public static void WaitForAll(ClassicGroup group, GroupDecisionBuilder decision)
     {

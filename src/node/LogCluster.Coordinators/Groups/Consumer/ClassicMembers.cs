@@ -9,8 +9,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// Serves the classic protocol in a consumer group (KIP-848). JoinGroup is a heartbeat with all fields, SyncGroup fetches its result, and
-/// Heartbeat says when another one is due. The generation is the member epoch, and no member is the leader.
+/// Serves classic protocol members in a consumer group (KIP-848). JoinGroup acts as a full heartbeat, SyncGroup returns the resulting
+/// assignment, and Heartbeat tells the member when to rejoin. The generation is the member epoch, and no member is the leader.
 /// </summary>
 internal static class ClassicMembers
 {
@@ -96,7 +96,9 @@ internal static class ClassicMembers
         return isDue ? AskToJoin(group, member, decision) : ErrorCode.None;
     }
 
-    /// <summary>An administrator may also remove members of the new protocol, and static members by their instance id alone.</summary>
+    /// <summary>
+    /// Decides LeaveGroup. An administrator may also remove consumer protocol members, and static members by instance id alone.
+    /// </summary>
     public static LeaveGroupResponse Leave(ConsumerGroup group, LeaveGroupRequest request, GroupDecisionBuilder decision)
     {
         var response = new LeaveGroupResponse();
@@ -124,7 +126,10 @@ internal static class ClassicMembers
     public static byte[] AssignmentOf(ConsumerMember member, MetadataImage image) =>
         ConsumerProtocol.WriteAssignment(member.Assigned.Keys.WithNames(image));
 
-    /// <summary>The classic members need a common protocol for the day on which the group is downgraded.</summary>
+    /// <summary>
+    /// Returns whether a classic member may join this consumer group. All classic members must share a protocol, so that the group can be
+    /// downgraded.
+    /// </summary>
     private static bool Fits(ConsumerGroup group, JoinCommand join, NodeConfig config) =>
         Migrations.PolicyOf(config) != MigrationPolicy.Disabled
         && join.ProtocolType == ConsumerProtocol.Type

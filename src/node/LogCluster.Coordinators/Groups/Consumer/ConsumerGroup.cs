@@ -42,7 +42,9 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
     public override bool HasOtherOwner(ConsumerMember member, TopicIdPartition item) =>
         _owned.Contains(item) && member.OwnedSince(item) is null;
 
-    /// <summary>The target assignment may be older than the subscription.</summary>
+    /// <summary>
+    /// Returns the member's target partitions that it still subscribes to, because the target may predate its subscription.
+    /// </summary>
     public override IEnumerable<TopicIdPartition> WantedBy(ConsumerMember member, MetadataImage image)
     {
         var matches = MatchesOf(member.Regex) ?? ValueSet<string>.Empty;
@@ -134,7 +136,9 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
         static string[] IfGiven(string? text) => string.IsNullOrEmpty(text) ? [] : [text];
     }
 
-    /// <summary>Kafka 4.0 also wrote the partitions of the subscribed topics.</summary>
+    /// <summary>
+    /// Returns tombstones for the resolved regular expressions, and for the partition metadata record that Kafka 4.0 wrote.
+    /// </summary>
     protected override IEnumerable<StateRecord> OwnTombstones() =>
         [
             .. _resolved.Keys.Select(regex => Records.Regex(regex, null)),

@@ -7,7 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// The requests of consumer groups (KIP-848) on a <see cref="GroupCoordinator"/>. Thread-safe. Errors are in the responses.
+/// Handles consumer group requests (KIP-848) on a <see cref="GroupCoordinator"/>. Errors are returned in the responses. Thread-safe.
 /// </summary>
 public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupContext context)
 {
@@ -20,6 +20,9 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
     private const sbyte ClassicMemberType = 0;
     private const sbyte ConsumerMemberType = 1;
 
+    /// <summary>
+    /// Handles ConsumerGroupHeartbeat, with which a member joins, updates its subscription, receives its assignment or leaves.
+    /// </summary>
     /// <param name="mayDescribe">Whether the caller may see a topic. Limits its regular expression; called later, on any thread.</param>
     public Task<ConsumerGroupHeartbeatResponse> HeartbeatAsync(
         ConsumerGroupHeartbeatRequest request,
@@ -46,7 +49,9 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
         );
     }
 
-    /// <summary>A group of another type gets GROUP_ID_NOT_FOUND, after which clients try DescribeGroups.</summary>
+    /// <summary>
+    /// Handles ConsumerGroupDescribe. A group of another type gets GROUP_ID_NOT_FOUND, after which clients try DescribeGroups.
+    /// </summary>
     public async Task<ConsumerGroupDescribeResponse> DescribeAsync(ConsumerGroupDescribeRequest request) =>
         new()
         {
@@ -58,7 +63,7 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
             ),
         };
 
-    /// <summary>What the response says of a group that cannot be described.</summary>
+    /// <summary>Builds the error entry for a group that cannot be described.</summary>
     public static ConsumerGroupDescribeResponse.DescribedGroup Undescribed(string groupId, Fault fault) =>
         new()
         {
@@ -68,8 +73,8 @@ public sealed class ConsumerGroupService(GroupCoordinator coordinator, IGroupCon
         };
 
     /// <summary>
-    /// When librdkafka subscribes right after it has unsubscribed, it may join with only the fields that have changed. INVALID_REQUEST
-    /// would stop it permanently. With a subscription the meaning is clear. Without one, the returned error makes it join again in full.
+    /// Fills in the missing fields of a partial join, which librdkafka may send when it subscribes right after unsubscribing.
+    /// INVALID_REQUEST would stop that client permanently. Without a subscription, returns an error that makes it rejoin with all fields.
     /// </summary>
     private static Fault? CompleteJoin(ConsumerGroupHeartbeatRequest request)
     {

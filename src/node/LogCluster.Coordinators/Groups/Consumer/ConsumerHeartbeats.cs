@@ -50,9 +50,7 @@ internal static class ConsumerHeartbeats
 
     public static ConsumerGroupHeartbeatResponse Rejected(Fault fault) => new() { ErrorCode = fault.Code, ErrorMessage = fault.Message };
 
-    /// <summary>
-    /// Restarts the session, writes the member if it has changed, and raises the group epoch if the assignor has to know.
-    /// </summary>
+    /// <summary>Renews a member's session and stores any changes. Bumps the group epoch if they affect the assignment.</summary>
     public static void Subscribe(ConsumerGroup group, ConsumerMember before, ConsumerMember member, GroupDecisionBuilder decision)
     {
         var isNew = group.Find(member.Id) is null;
@@ -123,7 +121,9 @@ internal static class ConsumerHeartbeats
     }
 }
 
-/// <summary>A valid ConsumerGroupHeartbeat, whose lists are sorted before it reaches the loop. A missing field has not changed.</summary>
+/// <summary>
+/// A validated ConsumerGroupHeartbeat, with its lists sorted before it reaches the state machine loop. An omitted field is unchanged.
+/// </summary>
 /// <param name="MayDescribe">Whether the caller may see a topic. Thread-safe.</param>
 internal sealed record ConsumerHeartbeat(ConsumerGroupHeartbeatRequest Request, ClientIdentity Client, Func<string, bool> MayDescribe)
 {
@@ -132,7 +132,7 @@ internal sealed record ConsumerHeartbeat(ConsumerGroupHeartbeatRequest Request, 
     public ValueSet<TopicIdPartition>? Owned { get; } =
         Request.TopicPartitions is { } topics ? new(topics.SelectMany(topic => PartitionLists.Of(topic.TopicId, topic.Partitions))) : null;
 
-    /// <summary>Clients send all fields when they join, and after an error.</summary>
+    /// <summary>Whether the request contains all fields, as it does on a join and after an error.</summary>
     public bool IsFull =>
         Request.RebalanceTimeoutMs != -1 && (_topics is not null || Request.SubscribedTopicRegex is not null) && Owned is not null;
 
@@ -149,6 +149,8 @@ internal sealed record ConsumerHeartbeat(ConsumerGroupHeartbeatRequest Request, 
             Classic = null,
         };
 
-    /// <summary>A static member does not inherit the subscription of its predecessor.</summary>
+    /// <summary>
+    /// Whether the member is joining. A join resets the subscription, so a static member does not inherit its predecessor's.
+    /// </summary>
     private bool IsJoin => Request.MemberEpoch == ModernMember.JoinEpoch;
 }

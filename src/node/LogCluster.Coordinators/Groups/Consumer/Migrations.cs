@@ -10,8 +10,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// Converts a running group (KIP-848): to a consumer group for the first member of the new protocol, and back after the last one. Members
-/// keep their ids, their generation and their partitions.
+/// Migrates a running group between protocols (KIP-848). A classic group is upgraded when the first consumer protocol member joins, and
+/// downgraded after the last one leaves. Members retain their ids, generation and partitions.
 /// </summary>
 internal static class Migrations
 {
@@ -80,7 +80,10 @@ internal static class Migrations
         && group.Members.Sum(member => group.WantedBy(member, image).Count())
             == group.Topics.Sum(topic => image.FindTopic(topic)?.Partitions.Count ?? 0);
 
-    /// <summary>During a rebalance a cooperative member still reads the partitions that it named when it joined.</summary>
+    /// <summary>
+    /// Determines the partitions that each classic member owns. During a rebalance, a cooperative member still reads those that it reported
+    /// in its join.
+    /// </summary>
     private static ILookup<ClassicMember, TopicIdPartition> OwnedBy(List<ClassicMember> members, MetadataImage image)
     {
         return Claims(member => ConsumerProtocol.ReadAssignment(member.Assignment)!.Partitions())
@@ -114,8 +117,8 @@ internal static class Migrations
         ConsumerProtocol.ReadSubscription(member.Protocols[0].Metadata);
 
     /// <summary>
-    /// Converts a group that has only classic members, once all have the same generation. Earlier, some would get ILLEGAL_GENERATION and
-    /// lose their partitions without a commit.
+    /// Downgrades a group that has only classic members, once all have the same generation. An earlier downgrade would give some
+    /// ILLEGAL_GENERATION, and they would lose their partitions without committing.
     /// </summary>
     public static bool TryDowngrade(ConsumerGroup group, GroupDecisionBuilder decision)
     {

@@ -8,21 +8,22 @@ using LogCluster.Rules.Patterns;
 namespace LogCluster.Coordinators.Groups.Consumer;
 
 /// <summary>
-/// Finds the topics of a group's regular expressions, beside the loop. The heartbeat of a member with the expression starts that, and its
-/// permissions limit the result. It happens again when topics or ACLs change. Derived state of one group.
+/// Resolves a group's regular expression subscriptions to topics, outside the state machine loop. A member's heartbeat triggers the
+/// resolution, and that member's permissions filter the result. It repeats when topics or ACLs change. The resolver's state belongs to one
+/// group and is not persisted.
 /// </summary>
 internal sealed class RegexResolver
 {
     /// <summary>The limit of work for one regular expression: about half a second, and enough for a hundred thousand topics.</summary>
     private const long StepsMax = 50_000_000;
 
-    /// <summary>A burst of new topics causes one resolution in this time.</summary>
+    /// <summary>The minimum interval between resolutions, so that a burst of new topics causes only one.</summary>
     private const int PauseMs = 1_000;
 
     private readonly Dictionary<string, Attempt> _attempts = new(StringComparer.Ordinal);
     private bool _isRunning;
 
-    /// <summary>Checks that a regular expression has RE2's syntax; null if it has.</summary>
+    /// <summary>Validates a regular expression against the RE2 syntax. Returns the error, or null if it is valid.</summary>
     public static Fault? Validate(string regex)
     {
         try

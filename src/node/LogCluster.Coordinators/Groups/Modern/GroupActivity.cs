@@ -2,15 +2,18 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups.Modern;
 
-/// <summary>The derived state of a <see cref="ModernGroup"/>: its timers and its work in progress. It ends with the leadership.</summary>
+/// <summary>
+/// The transient state of a <see cref="ModernGroup"/>: its timers and work in progress. It is discarded when the coordinator loses
+/// leadership.
+/// </summary>
 internal sealed class GroupActivity
 {
     private readonly Dictionary<(string MemberId, MemberTimeout Kind), HostTimer> _timers = [];
 
-    /// <summary>The group was deleted or has changed its type. Late results must not bring it back.</summary>
+    /// <summary>Whether the group was deleted or changed its type. Late background results must not recreate it.</summary>
     public bool HasEnded { get; private set; }
 
-    /// <summary>A target assignment waits for its interval, or is being computed beside the loop.</summary>
+    /// <summary>Whether a target assignment is waiting for its interval, or is being computed outside the state machine loop.</summary>
     public bool IsAssignmentUnderWay { get; set; }
 
     /// <summary>The offset of the last image in which the topics of the group were checked.</summary>

@@ -2,37 +2,52 @@ using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Groups.Modern;
 
-/// <summary>The rules behind the guarantees of KIP-848. As with <see cref="GroupFailpoints"/>, only the simulator replaces them.</summary>
+/// <summary>The safety rules of the KIP-848 protocol. As with <see cref="GroupFailpoints"/>, only the simulator overrides them.</summary>
 #pragma warning disable CA1852 // The simulator's mistakes derive from it.
 internal class MemberFailpoints
 #pragma warning restore CA1852
 {
     public static readonly MemberFailpoints None = new();
 
-    /// <summary>A partition has one owner at a time.</summary>
+    /// <summary>Allows assigning a partition only if no other member owns it.</summary>
     public virtual bool MayAssign(bool hasOtherOwner) => !hasOtherOwner;
 
-    /// <summary>A heartbeat without a list of partitions (null) says that the member has revoked nothing.</summary>
+    /// <summary>
+    /// Returns whether a heartbeat confirms a revocation by no longer listing the partitions. A heartbeat without a list (null) confirms
+    /// nothing.
+    /// </summary>
     public virtual bool HasRevoked(bool? listsThem) => listsThem == false;
 
-    /// <summary>A commit from before the assignment could overwrite the commits of the owners in between (KIP-1251).</summary>
+    /// <summary>
+    /// Returns whether the member has owned a partition since the commit's epoch. An older commit could overwrite those of intermediate
+    /// owners (KIP-1251).
+    /// </summary>
     public virtual bool HasOwnedSince(int commitEpoch, int? assignmentEpoch) => assignmentEpoch <= commitEpoch;
 
-    /// <summary>The partitions of a fenced member belong to others now.</summary>
+    /// <summary>The error for an offset commit from an unknown member. A fenced member's partitions now belong to others.</summary>
     public virtual ErrorCode CommitOfStranger => ErrorCode.UnknownMemberId;
 
-    /// <summary>A second client with the same instance id must not get partitions that the first one still reads.</summary>
+    /// <summary>
+    /// Returns whether a static member has left. Until then, a second client with its instance id must not receive its partitions.
+    /// </summary>
     public virtual bool HasReleasedInstance(int memberEpoch) => memberEpoch == ModernMember.StaticLeaveEpoch;
 
-    /// <summary>A member that died together with the last coordinator would otherwise keep its partitions forever.</summary>
+    /// <summary>
+    /// Whether session timers start for loaded members. Otherwise a member that died with the previous coordinator would retain its
+    /// partitions forever.
+    /// </summary>
     public virtual bool WatchesLoadedMembers => true;
 
-    /// <summary>A member that hangs may still send heartbeats, so its session alone is not enough.</summary>
+    /// <summary>
+    /// Returns whether a timeout fences its member. All do, because a hung member may still send heartbeats and renew its session.
+    /// </summary>
     public virtual bool IsFencedBy(MemberTimeout timeout) => true;
 
     /// <summary>Returns the group epoch after a change. Only a higher group epoch leads to a new target assignment.</summary>
     public virtual int NextEpoch(int epoch, RebalanceCause cause) => epoch + 1;
 
-    /// <summary>A member that sends all its fields has had an error, and may have missed its assignment.</summary>
+    /// <summary>
+    /// Returns whether to resend an unchanged assignment. A full request follows an error, so the member may have missed it.
+    /// </summary>
     public virtual bool RepeatsAssignment(bool isFullRequest) => isFullRequest;
 }

@@ -2,7 +2,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Groups.Modern;
 
-/// <summary>How members enter and leave a <see cref="ModernGroup"/>: identities, epochs, timeouts and fencing.</summary>
+/// <summary>Manages the membership of a <see cref="ModernGroup"/>: member identities, epochs, timeouts and fencing.</summary>
 internal static class Membership
 {
     extension<TMember, TTarget>(ModernGroup<TMember, TTarget> group)
@@ -44,7 +44,7 @@ internal static class Membership
                 : new(ErrorCode.GroupMaxSizeReached, $"The {group.Type} group has reached its maximum capacity of {sizeMax} members.");
         }
 
-        /// <summary>Gives a joining static member the place and the assignment of its predecessor, if it has one.</summary>
+        /// <summary>Replaces a joining static member's predecessor, if there is one, and transfers its assignment.</summary>
         public void TakeOverInstance(string memberId, string? instanceId, GroupDecisionBuilder decision)
         {
             if (group.FindStatic(instanceId) is not { } old || (old.Id == memberId && old.Epoch != ModernMember.StaticLeaveEpoch))
@@ -81,7 +81,7 @@ internal static class Membership
                 group.EndRebalance(group.Epoch, group.Members.Count, decision);
         }
 
-        /// <summary>Removes members, whose partitions are free at once.</summary>
+        /// <summary>Removes members and bumps the group epoch. Their partitions become available immediately.</summary>
         public void Remove(IEnumerable<string> memberIds, RebalanceReason reason, GroupDecisionBuilder decision)
         {
             decision.Apply(memberIds.SelectMany(group.TombstonesOf));
@@ -106,7 +106,7 @@ internal static class Membership
                 group.Activity.Cancel(member.Id, MemberTimeout.Revocation);
         }
 
-        /// <summary>Starts a timeout of a member, or starts it again.</summary>
+        /// <summary>Starts or restarts a timer that fences the member when it expires.</summary>
         public void FenceAfter(int timeoutMs, string memberId, MemberTimeout kind, GroupDecisionBuilder decision)
         {
             if (group.Activity.Find(memberId, kind)?.TryPostpone(timeoutMs) == true)

@@ -13,10 +13,10 @@ namespace LogCluster.Coordinators.Groups.Modern;
 /// </summary>
 internal abstract class ModernGroup(string id) : Group(id)
 {
-    /// <summary>A new group has an empty target assignment in this epoch, so a member always gets an epoch above 0.</summary>
+    /// <summary>The epoch of a new group and its empty target assignment. It ensures that member epochs are above 0.</summary>
     public const int InitialEpoch = 1;
 
-    /// <summary>The memory for each of its current records, by their keys.</summary>
+    /// <summary>The estimated memory for each of the group's live records, by record key.</summary>
     private readonly Dictionary<string, long> _recordBytes = new(StringComparer.Ordinal);
     private long _sizeBytes;
 
@@ -39,7 +39,7 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// <summary>The names of all topics that the group reads, each once. They need not exist.</summary>
     public abstract IEnumerable<string> Topics { get; }
 
-    /// <summary>A member of another protocol may take over the id and the offsets.</summary>
+    /// <summary>Whether a member of another protocol may take over this group's id and offsets.</summary>
     public virtual bool MayChangeType => IsEmpty;
 
     /// <summary>Applies a record of this kind of group; the value is null for a tombstone.</summary>
@@ -52,7 +52,9 @@ internal abstract class ModernGroup(string id) : Group(id)
     public override long? RetentionStartMs(CommittedOffset offset) =>
         IsEmpty ? Math.Max(ChangedAtMs, offset.CommitTimestampMs) : offset.CommitTimestampMs;
 
-    /// <summary>All that such a group keeps is in its records, so their sizes give its memory, whatever its kind.</summary>
+    /// <summary>
+    /// Updates the group's memory estimate for an applied record. Its state is all in its records, so this works for every group type.
+    /// </summary>
     public void CountRecord(in AppliedRecord record)
     {
         const int OverheadBytes = 300;
@@ -85,7 +87,10 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     where TMember : ModernMember, new()
     where TTarget : class
 {
-    /// <summary>No shorter, because librdkafka also takes the interval as the timeout of its next heartbeat.</summary>
+    /// <summary>
+    /// The heartbeat interval while an assignment is pending. It cannot be shorter, because librdkafka also uses it as the next heartbeat's
+    /// timeout.
+    /// </summary>
     private const int PendingIntervalMs = 1_000;
 
     private readonly SortedDictionary<string, TMember> _members = new(StringComparer.Ordinal);
@@ -117,7 +122,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     public TMember? FindStatic(string? instanceId) =>
         instanceId is not null && _staticMembers.TryGetValue(instanceId, out var memberId) ? Find(memberId) : null;
 
-    /// <summary>Returns what the member should own in the end; null until a target assignment includes it.</summary>
+    /// <summary>Returns a member's target assignment; null until one has been computed for it.</summary>
     public TTarget? TargetOf(string memberId) => _targets.GetValueOrDefault(memberId);
 
     /// <summary>
@@ -128,8 +133,8 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     public virtual int SessionTimeoutMs(TMember member, GroupConfig config) => config.Int($"{Type}.session.timeout.ms");
 
     /// <summary>
-    /// When the member should send its next heartbeat. Only a response can bring an assignment, so a member that waits for one comes back
-    /// sooner. That adds at most 1,000 heartbeats a second to a group.
+    /// Returns the interval until a member's next heartbeat. Assignments arrive only in responses, so a member that awaits one gets a
+    /// shorter interval. That adds at most 1,000 heartbeats per second to a group.
     /// </summary>
     public int HeartbeatIntervalMs(TMember member, int configuredMs) =>
         AwaitsAssignment(member) ? Math.Min(configuredMs, Math.Max(PendingIntervalMs, Members.Count)) : configuredMs;
@@ -139,7 +144,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     /// <summary>The record of the next group epoch.</summary>
     public virtual StateRecord EpochRecord(int epoch, GroupDecisionBuilder decision) => Records.Epoch(epoch, HashOfTopics(decision.Image));
 
-    /// <summary>Members have left or were fenced, and the group has its next epoch.</summary>
+    /// <summary>Called after members have left or been fenced, and the group epoch has been bumped.</summary>
     public virtual void OnMembersRemoved(GroupDecisionBuilder decision) { }
 
     /// <summary>The epoch in which the member got the partition; null if it does not own it.</summary>
@@ -147,7 +152,9 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
 
     protected virtual bool UsesClassicProtocol(TMember member) => false;
 
-    /// <summary>Keeps the indexes of a kind of group up to date. One of the two is null when a member comes or goes.</summary>
+    /// <summary>
+    /// Updates the subclass's indexes. <c>before</c> is null for a new member, and <c>after</c> is null for a removed member.
+    /// </summary>
     protected abstract void OnMemberChanged(TMember? before, TMember? after);
 
     /// <summary>The tombstones of the records that only this kind of group has.</summary>
@@ -183,7 +190,10 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
             _targets[memberId] = target;
     }
 
-    /// <summary>An older epoch is good for partitions that the member has owned since then (KIP-1251).</summary>
+    /// <summary>
+    /// Validates the member id and epoch of an offset commit. An older epoch is accepted for partitions that the member has owned since
+    /// then (KIP-1251).
+    /// </summary>
     public override ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings)
     {
         if ((commit.Epoch < 0 && settings.Failpoints.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))

@@ -7,7 +7,9 @@ internal abstract record ModernMember
 
     public const int LeaveEpoch = -1;
 
-    /// <summary>A static member stops, and its instance keeps the assignment until the session ends (KIP-345).</summary>
+    /// <summary>
+    /// The epoch with which a static member leaves temporarily. Its instance retains the assignment until the session expires (KIP-345).
+    /// </summary>
     public const int StaticLeaveEpoch = -2;
 
     public string Id { get; init; } = "";
@@ -22,7 +24,7 @@ internal abstract record ModernMember
 
     public int Epoch { get; init; }
 
-    /// <summary>The member still uses this epoch if it missed the last response.</summary>
+    /// <summary>The member's previous epoch, which it still sends if it missed the last response.</summary>
     public int PreviousEpoch { get; init; } = -1;
 
     public MemberState State { get; init; }
@@ -30,7 +32,7 @@ internal abstract record ModernMember
     public bool IsReconciledTo(int assignmentEpoch) => State == MemberState.Stable && Epoch == assignmentEpoch;
 }
 
-/// <summary>The progress of a member towards its target assignment, with the numbers of the records of consumer groups.</summary>
+/// <summary>A member's progress toward its target assignment. The numeric values are those stored in consumer group records.</summary>
 internal enum MemberState : sbyte
 {
     Stable,

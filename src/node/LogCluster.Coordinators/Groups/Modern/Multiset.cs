@@ -1,7 +1,8 @@
 namespace LogCluster.Coordinators.Groups.Modern;
 
 /// <summary>
-/// Counts how many members have each item. The order of the changes does not matter, so it is also right after a compacted log.
+/// Counts how many members have each item. The result is independent of the order of changes, so replaying a compacted log gives correct
+/// counts.
 /// </summary>
 internal sealed class Multiset<T>
     where T : notnull

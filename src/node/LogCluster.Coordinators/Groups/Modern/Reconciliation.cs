@@ -19,7 +19,7 @@ internal static class Reconciliation
         where TMember : OwningMember<T>, new()
         where T : IComparable<T>
     {
-        /// <summary>Moves the member as far as it can go now, and returns it.</summary>
+        /// <summary>Advances a member as far as currently possible toward its target assignment, and returns the updated member.</summary>
         /// <param name="reported">The items that the member says it owns; null if it does not say.</param>
         public TMember Reconcile(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
         {
@@ -29,7 +29,9 @@ internal static class Reconciliation
             return next;
         }
 
-        /// <summary>Changes nothing. Returns the same object if the member cannot move now.</summary>
+        /// <summary>
+        /// Computes a member's next reconciliation step without applying it. Returns the same instance if the member cannot advance.
+        /// </summary>
         public TMember NextStep(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
         {
             var failpoints = decision.Settings.MemberFailpoints;
@@ -68,7 +70,7 @@ internal static class Reconciliation
                 items.IsEmpty || failpoints.HasRevoked(reported?.Any(items.ContainsKey));
         }
 
-        /// <summary>Checks a heartbeat that is no join; null if a known member may send it.</summary>
+        /// <summary>Validates the identity and epoch of a heartbeat other than a join. Returns the error, or null if it is valid.</summary>
         public Fault? CheckHeartbeat(string memberId, string? instanceId, int epoch, ValueSet<T>? reported)
         {
             if (group.CheckIdentity(memberId, instanceId) is { } fault)
@@ -82,7 +84,8 @@ internal static class Reconciliation
                 member.Assigned.ContainsKey(item) || (group.IsPassive(item) && group.OtherRolesOf(item).Any(member.Assigned.ContainsKey));
         }
 
-        /// <param name="epoch">One of the two epochs with which a member leaves.</param>
+        /// <summary>Removes a leaving member, or retains the assignment of a static member that leaves temporarily.</summary>
+        /// <param name="epoch"><c>LeaveEpoch</c> or <c>StaticLeaveEpoch</c>.</param>
         public void Leave(string memberId, int epoch, GroupDecisionBuilder decision)
         {
             if (epoch == ModernMember.LeaveEpoch)
@@ -106,13 +109,13 @@ internal abstract class OwningGroup<TMember, T>(string id) : ModernGroup<TMember
     /// <summary>The part of its target assignment that the member still wants.</summary>
     public virtual IEnumerable<T> WantedBy(TMember member, MetadataImage image) => TargetOf(member.Id) ?? ValueSet<T>.Empty;
 
-    /// <summary>The member has to wait for the item until another member has revoked it.</summary>
+    /// <summary>Returns whether another member owns the partition or task, so that this member must wait for its revocation.</summary>
     public abstract bool HasOtherOwner(TMember member, T item);
 
-    /// <summary>The same task in each other role. A partition has no roles.</summary>
+    /// <summary>Returns the same task in each of its other roles. Partitions have no roles, so the default is empty.</summary>
     public virtual IEnumerable<T> OtherRolesOf(T item) => [];
 
-    /// <summary>The item only keeps a copy of some state, so it can change its role without a revocation.</summary>
+    /// <summary>Returns whether a task only replicates state, so that it can change roles without a revocation.</summary>
     public virtual bool IsPassive(T item) => false;
 
     protected override bool HasRevokedAll(GroupDecisionBuilder decision) => !Members.Any(member => member.Owned.Any());
@@ -127,7 +130,7 @@ internal abstract record OwningMember<T> : ModernMember
     /// <summary>The items that the member owns, each with the epoch in which it got it (KIP-1251).</summary>
     public ImmutableSortedDictionary<T, int> Assigned { get; init; } = Nothing;
 
-    /// <summary>The items that the member has to revoke. It owns them until it has.</summary>
+    /// <summary>The partitions or tasks pending revocation. The member owns them until it confirms the revocation.</summary>
     public ImmutableSortedDictionary<T, int> Revoking { get; init; } = Nothing;
 
     public IEnumerable<T> Owned => Assigned.Keys.Concat(Revoking.Keys);
@@ -143,7 +146,9 @@ internal abstract record OwningMember<T> : ModernMember
     /// </summary>
     public bool IsRetriedHeartbeat(int epoch, ValueSet<T>? reported) => reported is null && epoch != JoinEpoch && epoch != Epoch;
 
-    /// <summary>Pairs the lists of a record. Records from before KIP-1251 have no assignment epochs.</summary>
+    /// <summary>
+    /// Pairs a record's items with their assignment epochs. Records from before KIP-1251 have none, so the member epoch is used.
+    /// </summary>
     public static IEnumerable<KeyValuePair<T, int>> WithEpochs(IEnumerable<T> items, List<int>? epochs, int memberEpoch) =>
         items.Select((item, index) => KeyValuePair.Create(item, index < epochs?.Count ? epochs[index] : Math.Max(memberEpoch, 0)));
 }

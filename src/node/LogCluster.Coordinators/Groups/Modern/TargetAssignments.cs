@@ -3,12 +3,15 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Modern;
 
 /// <summary>
-/// Raises the epoch of a <see cref="ModernGroup"/> and computes its target assignment, at most once in each assignment interval (KIP-1263).
-/// A small group gets it within a heartbeat. A large one gets it beside the loop, so that other groups do not wait.
+/// Bumps the epoch of a <see cref="ModernGroup"/> and computes its target assignment, at most once per assignment interval (KIP-1263).
+/// Small groups are assigned during a heartbeat. Large groups are assigned outside the state machine loop, so that other groups do not
+/// wait.
 /// </summary>
 internal static class TargetAssignments
 {
-    /// <summary>Members times partitions. An assignor takes a few milliseconds for this much.</summary>
+    /// <summary>
+    /// The largest group, measured as members times partitions, that is assigned inline. An assignor takes a few milliseconds at this size.
+    /// </summary>
     private static int InlineAssignmentSizeMax => Knob.Of(10_000);
 
     extension<TMember, TTarget>(ModernGroup<TMember, TTarget> group)
@@ -35,7 +38,9 @@ internal static class TargetAssignments
             group.Activity.CheckedImageOffset = decision.Image.NextOffset;
         }
 
-        /// <summary>Brings the target assignment to the group epoch, now or later. Each heartbeat calls it.</summary>
+        /// <summary>
+        /// Computes or schedules a target assignment if the current one is older than the group epoch. Every heartbeat calls this.
+        /// </summary>
         public void UpdateTarget(GroupDecisionBuilder decision)
         {
             group.OffloadIfLarge(decision);
@@ -81,6 +86,7 @@ internal static class TargetAssignments
             });
         }
 
+        /// <summary>Stores a computed target assignment, writing only the member targets that changed.</summary>
         /// <param name="members">As the assignor saw them. Some may have left since, and static ones may have another id.</param>
         private void Install(
             int epoch,
@@ -102,7 +108,9 @@ internal static class TargetAssignments
         }
     }
 
-    /// <summary>A timestamp in the future comes from another clock, and must not hold up the group.</summary>
+    /// <summary>
+    /// Returns the time until the next assignment is allowed. A future timestamp comes from another clock, and must not delay the group.
+    /// </summary>
     private static long RemainingIntervalMs(ModernGroup group, GroupDecisionBuilder decision) =>
         group.AssignedAtMs > decision.WallClockMs
             ? 0

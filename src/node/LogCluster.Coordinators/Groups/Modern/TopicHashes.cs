@@ -14,7 +14,9 @@ internal static class TopicHashes
 {
     private const byte FormatVersion = 0;
 
-    /// <summary>Every group checks its topics after each metadata change, and hashing a topic visits all its replicas.</summary>
+    /// <summary>
+    /// Caches each topic's hash. Every group checks its topics after each metadata change, and hashing visits all replicas.
+    /// </summary>
     private static readonly ConditionalWeakTable<TopicImage, CachedHash> Cache = [];
 
     /// <summary>Hashes the ids, names, partition counts and replica racks of the topics; 0 without topics.</summary>

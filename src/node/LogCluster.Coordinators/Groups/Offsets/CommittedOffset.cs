@@ -19,11 +19,13 @@ internal sealed record CommittedOffset(
 )
 {
     /// <summary>
-    /// The offset of its record in the log. The later record of two commits counts, regardless of when their transactions ended.
+    /// The log offset of this commit's record. Of two commits, the later record wins, regardless of when their transactions ended.
     /// </summary>
     public long RecordOffset { get; init; } = -1;
 
-    /// <summary>The members' last commit, if an operator has replaced it by this one under a pause; see <see cref="HoldFence"/>.</summary>
+    /// <summary>
+    /// The previously committed offset, if an operator replaced it with this one during a pause; see <see cref="HoldFence"/>.
+    /// </summary>
     public long? ReplacedUnderHold { get; init; }
 
     public static CommittedOffset From(OffsetCommitValue value, long recordOffset) =>
@@ -58,7 +60,7 @@ internal sealed class OffsetTable
 
     public bool IsEmpty => _byTopic.Count == 0;
 
-    /// <summary>An estimate of its memory.</summary>
+    /// <summary>The estimated memory of all offsets in this table.</summary>
     public long SizeBytes { get; private set; }
 
     public IEnumerable<string> Topics => _byTopic.Keys;
@@ -74,7 +76,7 @@ internal sealed class OffsetTable
     public CommittedOffset? Find(string topic, int partition) =>
         _byTopic.TryGetValue(topic, out var partitions) ? partitions.GetValueOrDefault(partition) : null;
 
-    /// <summary>True if the partition had no offset.</summary>
+    /// <summary>Stores a partition's committed offset. Returns true if the partition had none.</summary>
     public bool Set(string topic, int partition, CommittedOffset offset)
     {
         if (!_byTopic.TryGetValue(topic, out var partitions))
@@ -89,7 +91,7 @@ internal sealed class OffsetTable
         return former is null;
     }
 
-    /// <summary>False if the partition had no offset.</summary>
+    /// <summary>Removes a partition's committed offset. Returns false if the partition had none.</summary>
     public bool Remove(string topic, int partition)
     {
         if (!_byTopic.TryGetValue(topic, out var partitions) || !partitions.TryGetValue(partition, out var former))
@@ -105,7 +107,7 @@ internal sealed class OffsetTable
 }
 
 /// <summary>Offsets committed in transactions that are still open, by producer (KIP-98).</summary>
-/// <param name="count">Called with 1 for each offset that comes, and with -1 for each that goes.</param>
+/// <param name="count">Called with 1 for each added offset, and with -1 for each removed offset.</param>
 internal sealed class PendingOffsets(Action<OffsetKey, CommittedOffset, int> count)
 {
     private readonly SortedDictionary<long, SortedDictionary<OffsetKey, CommittedOffset>> _byProducer = [];
@@ -136,7 +138,7 @@ internal sealed class PendingOffsets(Action<OffsetKey, CommittedOffset, int> cou
             .DistinctBy(offset => offset.Key)
             .ToList();
 
-    /// <summary>A tombstone also removes pending offsets.</summary>
+    /// <summary>Removes a key's pending offsets from all open transactions, as its tombstone requires.</summary>
     public void Remove(OffsetKey key)
     {
         foreach (var offsets in _byProducer.Values)

@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Keeps the members of a group from overwriting what an operator sets under a pause. Many applications remember their offsets in a map,
-/// and commit all of it again and again, whichever partitions they own. Such a commit is stale:
+/// Prevents group members from overwriting offsets that an operator resets during a pause. Many applications cache their offsets and
+/// repeatedly commit all of them, regardless of which partitions they own. Such a commit is stale in these cases:
 /// <code>
 /// while the pause is in effect                always: no member owns a partition
 /// afterwards, for an offset that was set     if the member does not own the partition
@@ -18,7 +18,9 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
     private readonly bool _holdsMembers = entry?.Group is { IsEmpty: false } group && group.IsHoldEffective(decision);
     private HashSet<TopicPartition>? _owned;
 
-    /// <summary>Notes a commit that counts, and returns the <see cref="CommittedOffset.ReplacedUnderHold"/> to store with it.</summary>
+    /// <summary>
+    /// Records an accepted commit, and returns the <see cref="CommittedOffset.ReplacedUnderHold"/> value to store with it.
+    /// </summary>
     public long? OnCommit(TopicPartition id, long offset)
     {
         var old = Find(id);
@@ -28,7 +30,7 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
         return old.ReplacedUnderHold ?? old.Offset;
     }
 
-    /// <summary>Whether the member's commit of this offset must not count.</summary>
+    /// <summary>Returns whether a member's commit is stale and must not be applied.</summary>
     public bool IsStale(TopicPartition id, long offset)
     {
         if (_holdsMembers)
@@ -41,7 +43,9 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
 
     private CommittedOffset? Find(TopicPartition id) => entry?.Offsets.Find(id.Topic, id.Partition);
 
-    /// <summary>An old transactional producer does not say for which member it commits.</summary>
+    /// <summary>
+    /// Returns whether the committing member may own the partition. True without a member id, which old transactional producers omit.
+    /// </summary>
     private bool MayOwn(TopicPartition id)
     {
         _owned ??=

@@ -42,7 +42,7 @@ internal static class OffsetCommits
             var id = new TopicPartition(topic.Name, partition.PartitionIndex);
             if (request.FillsGapsOnly && entry?.Offsets.Find(id.Topic, id.Partition) is { Offset: >= 0 })
                 return ErrorCode.None;
-            // A stale commit gets no error, because that would end most applications.
+            // Ignore a stale commit without an error, because an error would terminate most applications.
             if (!commit.IsAnonymous && fence.IsStale(id, partition.CommittedOffset))
                 return ErrorCode.None;
             return Commit(request, topic, partition, fence.OnCommit(id, partition.CommittedOffset), decision);
@@ -50,8 +50,8 @@ internal static class OffsetCommits
     }
 
     /// <summary>
-    /// Records a non-member's commit as a reset if it says so, it moves backwards, or the group has had members since the last commit.
-    /// Consumers that assign partitions themselves send the same request, but only move forwards, in a group without members.
+    /// Records a non-member's commit as an offset reset if it is flagged as one, moves backwards, or the group has had members since the
+    /// last commit. Consumers with manual assignment send the same request, but only move forwards, in a group without members.
     /// </summary>
     private static void RecordIfReset(Group group, OffsetTable offsets, OffsetCommitRequest request, GroupDecisionBuilder decision)
     {
@@ -97,7 +97,7 @@ internal static class OffsetCommits
         var metadata = partition.CommittedMetadata ?? "";
         if (metadata.Length > decision.Settings.OffsetMetadataLengthMax)
             return ErrorCode.OffsetMetadataTooLarge;
-        // A retention without an end would overflow to a time in the past.
+        // An unlimited retention would overflow to a time in the past.
         var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - decision.WallClockMs);
         long? expireMs = retentionMs == NoRetention ? null : decision.WallClockMs + retentionMs;
         var offset = new CommittedOffset(

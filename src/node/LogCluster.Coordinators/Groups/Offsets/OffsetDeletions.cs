@@ -135,6 +135,7 @@ public sealed record DeletedTopics(IReadOnlyDictionary<Uuid, string> NameById)
 {
     private readonly HashSet<string> _names = new(NameById.Values, StringComparer.Ordinal);
 
+    /// <summary>Returns whether a topic is among the deleted topics.</summary>
     /// <param name="topicId">Zero when it is unknown, as for offsets that old clients committed. The name then decides.</param>
     public bool Contains(string topic, Uuid topicId) => topicId.IsZero ? _names.Contains(topic) : NameById.ContainsKey(topicId);
 }

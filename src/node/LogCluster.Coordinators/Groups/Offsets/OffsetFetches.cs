@@ -11,6 +11,7 @@ internal static class OffsetFetches
 {
     private const long NoOffset = -1;
 
+    /// <summary>Builds the OffsetFetch response for one group.</summary>
     /// <param name="topics">The topics with their names and known ids; null for all topics of the group.</param>
     public static OffsetFetchResponse.OffsetFetchResponseGroup Read(
         string groupId,
@@ -30,7 +31,7 @@ internal static class OffsetFetches
         return new OffsetFetchResponse.OffsetFetchResponseGroup { GroupId = groupId, Topics = [.. found] };
     }
 
-    /// <summary>Some offsets may belong to a former topic of the same name; the newest one does not.</summary>
+    /// <summary>Returns the topic id of the newest commit. Older commits may belong to a deleted topic of the same name.</summary>
     private static Uuid LatestId(IEnumerable<KeyValuePair<int, CommittedOffset>> offsets) =>
         offsets.MaxBy(offset => offset.Value.RecordOffset).Value.TopicId;
 

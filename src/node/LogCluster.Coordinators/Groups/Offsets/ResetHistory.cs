@@ -3,21 +3,21 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// The last resets and deletions of each group. Each has a record with a key of its own, so it outlives compaction and the group itself
-/// (decision 0019).
+/// Stores each group's recent offset resets and deletions. Every entry has a unique record key, so it survives compaction and the group's
+/// deletion (decision 0019).
 /// </summary>
 internal sealed class ResetHistory
 {
     private const int ChangesPerGroupMax = 10;
 
-    /// <summary>Well below the size of a batch.</summary>
+    /// <summary>The maximum size of a history record, well below the batch size limit.</summary>
     private const int RecordBytesMax = 400 << 10;
 
     private readonly SortedDictionary<string, SortedList<int, OffsetChangeValue>> _byGroup = new(StringComparer.Ordinal);
 
     public IEnumerable<string> GroupIds => _byGroup.Keys;
 
-    /// <summary>Oldest first. The caller must not change them.</summary>
+    /// <summary>Returns a group's history entries, oldest first. The caller must not modify them.</summary>
     public List<OffsetChangeValue> Of(string groupId) => [.. ChangesOf(groupId).Values];
 
     public void Apply(OffsetChangeKey key, OffsetChangeValue? value)
@@ -31,7 +31,8 @@ internal sealed class ResetHistory
             _byGroup.Remove(key.Group);
     }
 
-    /// <param name="to">-1 for a deletion.</param>
+    /// <summary>Describes one partition's offset change for the history.</summary>
+    /// <param name="to">The new offset; -1 for a deletion.</param>
     public static OffsetChangeValue.Move MoveOf(string topic, int partition, CommittedOffset? from, long to) =>
         new()
         {
@@ -44,7 +45,10 @@ internal sealed class ResetHistory
             LeaderEpoch = from?.LeaderEpoch.Value ?? -1,
         };
 
-    /// <summary>Writes nothing if no offset moves, or without a requester.</summary>
+    /// <summary>
+    /// Appends a history entry, and deletes the oldest entries beyond the limit. Does nothing if no offset changes or there is no
+    /// requester.
+    /// </summary>
     public void Write(string groupId, IEnumerable<OffsetChangeValue.Move> moves, GroupDecisionBuilder decision, bool isQueue = false)
     {
         if (decision.Requester is not { } requester || moves.Where(move => move.From != move.To).ToList() is not [_, ..] moved)

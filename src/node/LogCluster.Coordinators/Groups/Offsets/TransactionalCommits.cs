@@ -4,16 +4,17 @@ using LogCluster.Protocol;
 namespace LogCluster.Coordinators.Groups.Offsets;
 
 /// <summary>
-/// Decides TxnOffsetCommit (KIP-98): the offsets stay pending until their transaction ends. From version 3 on a member commits in its
-/// generation (KIP-447). Older producers do not tell who they are, so a group with members accepts them, too.
+/// Decides TxnOffsetCommit (KIP-98). The offsets remain pending until their transaction ends. From version 3, the member's generation is
+/// validated (KIP-447). Older producers send no member id, so they are accepted even if the group has members.
 /// </summary>
 internal static class TransactionalCommits
 {
     /// <summary>The first version with the error codes of KIP-848.</summary>
     private const short MemberEpochVersion = 6;
 
-    /// <param name="refusal">What the log says to a part of this transaction.</param>
-    /// <param name="topicIdOf">The request has only names.</param>
+    /// <summary>Validates a transactional offset commit, and writes its pending offsets.</summary>
+    /// <param name="refusal">The error from the caller's limit and transaction checks; None if they passed.</param>
+    /// <param name="topicIdOf">Resolves a topic name to its id, because the request contains only names.</param>
     public static TxnOffsetCommitResponse Decide(
         GroupEntry? entry,
         TxnOffsetCommitRequest request,

@@ -26,7 +26,7 @@ internal sealed class ShareGroup(string id) : ModernGroup<ShareMember, ValueSet<
 
     public ShareStateChanges Changes { get; } = new();
 
-    /// <summary>A queue keeps its state until somebody deletes it.</summary>
+    /// <summary>Always false: a share group retains its state until it is explicitly deleted.</summary>
     public override bool MayExpire => false;
 
     public override bool MayChangeType => false;

@@ -9,11 +9,16 @@ using LogCluster.Protocol.GroupRecords;
 
 namespace LogCluster.Coordinators.Groups.Share;
 
-/// <summary>The requests of share groups (KIP-932) on a <see cref="GroupCoordinator"/>. Thread-safe. Errors are in the results.</summary>
+/// <summary>
+/// Handles share group requests (KIP-932) on a <see cref="GroupCoordinator"/>. Errors are returned in the results. Thread-safe.
+/// </summary>
 /// <param name="states">Reaches the share coordinators of the whole cluster.</param>
 public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates states)
 {
-    /// <summary>Waits for the states of new partitions, so that the first member gets its partitions with its first response.</summary>
+    /// <summary>
+    /// Handles ShareGroupHeartbeat. It waits for new partitions' share state to be initialized, so that the first member's first response
+    /// contains its assignment.
+    /// </summary>
     public async Task<ShareGroupHeartbeatResponse> HeartbeatAsync(
         ShareGroupHeartbeatRequest request,
         ClientIdentity client,
@@ -52,7 +57,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             ),
         };
 
-    /// <summary>What the response says of a group that cannot be described.</summary>
+    /// <summary>Builds the error entry for a group that cannot be described.</summary>
     public static ShareGroupDescribeResponse.DescribedGroup Undescribed(string groupId, Fault fault) =>
         new()
         {
@@ -61,7 +66,7 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             ErrorMessage = fault.Message,
         };
 
-    /// <summary>The partitions that have a state; none for a group that is no share group.</summary>
+    /// <summary>Returns the partitions whose share state is initialized; empty if the group is not a share group.</summary>
     public Task<(ErrorCode Error, IReadOnlyCollection<TopicIdPartition> Partitions)> PartitionsOfAsync(string groupId) =>
         coordinator.RunAsync<(ErrorCode, IReadOnlyCollection<TopicIdPartition>)>(
             groupId,
@@ -69,8 +74,8 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
             error => (error, [])
         );
 
-    /// <summary>Sets start offsets. Creates the group if needed. Errors: NON_EMPTY_GROUP.</summary>
-    /// <param name="isSkip">Ends only the record at each offset.</param>
+    /// <summary>Sets a share group's start offsets, and creates the group if necessary. Errors: NON_EMPTY_GROUP.</summary>
+    /// <param name="isSkip">Discards only the record at each offset.</param>
     public async Task<Fault?> AlterOffsetsAsync(
         string groupId,
         IReadOnlyDictionary<TopicIdPartition, long> startOffsets,

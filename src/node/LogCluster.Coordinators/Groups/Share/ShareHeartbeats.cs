@@ -8,7 +8,9 @@ namespace LogCluster.Coordinators.Groups.Share;
 /// <summary>Decides ShareGroupHeartbeat (KIP-932).</summary>
 internal static class ShareHeartbeats
 {
-    /// <summary>Returns a response, or the change of the states that has to run before <see cref="Respond"/>.</summary>
+    /// <summary>
+    /// Processes a heartbeat. Returns either its response, or a share state change that must complete before <see cref="Respond"/>.
+    /// </summary>
     public static (ShareGroupHeartbeatResponse? Response, StateChange? Change) Decide(
         Group? found,
         ShareGroupHeartbeatRequest request,

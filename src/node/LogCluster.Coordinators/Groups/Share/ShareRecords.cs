@@ -55,7 +55,9 @@ internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember,
             member is null ? null : AssignmentOf(member)
         );
 
-    /// <summary>Leaves out deleted topics, whose states their coordinators remove.</summary>
+    /// <summary>
+    /// Builds the record that lists the partitions with share state. It omits deleted topics, whose state the share coordinators remove.
+    /// </summary>
     public StateRecord Partitions(StatePartitions shared, MetadataImage image)
     {
         var names = image.TopicNamesById;

@@ -24,7 +24,9 @@ internal sealed class ShareStateChanges
 
     public bool IsBusy(GroupDecisionBuilder decision) => _running is not null && decision.Timers.ElapsedMs < _leaseEndMs;
 
-    /// <summary>Begins to create the states that the subscriptions need. Null if there is nothing to do now.</summary>
+    /// <summary>
+    /// Starts initializing the missing share state of subscribed partitions. Returns null if none is missing or another change is running.
+    /// </summary>
     public StateChange? BeginMissing(ShareGroup group, GroupDecisionBuilder decision)
     {
         if (IsBusy(decision) || _complete == (group.Epoch, group.Partitions))
@@ -43,7 +45,10 @@ internal sealed class ShareStateChanges
         return null;
     }
 
-    /// <summary>The change also completes an earlier deletion that failed.</summary>
+    /// <summary>
+    /// Records the intent to initialize or delete share state, and returns the work to run. That work includes any earlier deletion that
+    /// failed.
+    /// </summary>
     public StateChange Begin(
         ShareGroup group,
         IReadOnlyDictionary<TopicIdPartition, long> startOffsets,
@@ -73,7 +78,7 @@ internal sealed class ShareStateChanges
         bool Stays(TopicIdPartition partition) => !deleting.Contains(partition.TopicId);
     }
 
-    /// <summary>Returns the error of the whole change.</summary>
+    /// <summary>Finishes a change, and records its result if it succeeded. Returns the overall error code.</summary>
     public ErrorCode End(ShareGroup group, StateChange change, ErrorCode error, GroupDecisionBuilder decision)
     {
         if (!ReferenceEquals(change, _running))
@@ -96,7 +101,7 @@ internal sealed class ShareStateChanges
 }
 
 /// <summary>The work of the share coordinators for one change of a group. Immutable.</summary>
-/// <param name="IsSkip">The offsets are those of single records to end.</param>
+/// <param name="IsSkip">Whether the offsets identify single records to discard, rather than new start offsets.</param>
 internal sealed record StateChange(
     string GroupId,
     int Epoch,

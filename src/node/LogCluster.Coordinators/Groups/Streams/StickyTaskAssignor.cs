@@ -7,13 +7,14 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.Streams;
 
 /// <summary>
-/// The assignor <c>sticky</c> (KIP-1071). Members get equal numbers of active tasks, and a task goes where its state is, if there is room.
-/// The copies of a task are in different processes, and in different zones where tags name them.
+/// The <c>sticky</c> assignor for streams groups (KIP-1071). It balances active tasks across members, and prefers a member that already has
+/// a task's state. A task's replicas go to different processes and, where client tags define zones, preferably to different zones.
 /// </summary>
 internal static class StickyTaskAssignor
 {
     public const string Name = "sticky";
 
+    /// <summary>Assigns the active tasks and then the standby tasks. Returns the target assignment by member id.</summary>
     /// <param name="members">Each with its last target assignment.</param>
     public static Dictionary<string, ValueSet<StreamsTask>> Assign(
         IEnumerable<(StreamsMember Member, ValueSet<StreamsTask> Previous, TaskProgress Progress)> members,
@@ -115,7 +116,8 @@ internal sealed record StandbyPolicy(int Count, ValueSet<string> Tags)
     private const string CountKey = "num.standby.replicas";
     private const string TagsKey = "rack.aware.assignment.tags";
 
-    /// <param name="valueOf">Gets a key without the prefix <c>streams.</c>.</param>
+    /// <summary>Parses the standby settings.</summary>
+    /// <param name="valueOf">Returns the value of a key, given without the <c>streams.</c> prefix.</param>
     public static StandbyPolicy From(Func<string, string?> valueOf) =>
         new(int.Parse(valueOf(CountKey) ?? "0", CultureInfo.InvariantCulture), new(ConfigDefinition.SplitList(valueOf(TagsKey) ?? "")));
 

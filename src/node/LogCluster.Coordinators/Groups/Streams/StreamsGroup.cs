@@ -23,7 +23,7 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
     /// </summary>
     private readonly Dictionary<string, TaskProgress> _progress = new(StringComparer.Ordinal);
 
-    /// <summary>Derived state.</summary>
+    /// <summary>The cached topology layout, with the metadata offset for which it was computed. Not persisted.</summary>
     private (TopologyLayout? Layout, long ImageOffset) _cached;
 
     public override string Type => TypeName;
@@ -37,10 +37,12 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
     /// <summary>How standby tasks are placed, as it was configured in the current epoch.</summary>
     public StandbyPolicy? Standbys { get; private set; }
 
-    /// <summary>The member that asked all others to stop. Derived state, which ends with the last member.</summary>
+    /// <summary>The member that requested an application shutdown. Not persisted, and cleared when the last member leaves.</summary>
     public string? ShutdownRequester { get; set; }
 
-    /// <summary>Changes with the tasks of each endpoint. It is an offset of the log, so a new coordinator repeats no old value.</summary>
+    /// <summary>
+    /// The version of the endpoint-to-task mapping. It derives from a log offset, so a new coordinator never repeats an old value.
+    /// </summary>
     public int EndpointEpoch { get; private set; }
 
     public override IEnumerable<string> Topics => Topology.Topics;
@@ -59,7 +61,10 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
         return _cached.Layout!;
     }
 
-    /// <summary>The threads of a process share a state directory, so a process has one copy of a task.</summary>
+    /// <summary>
+    /// Returns whether a task is active on another member, or held by another thread of this process. A process can have only one copy of a
+    /// task, because its threads share a state directory.
+    /// </summary>
     public override bool HasOtherOwner(StreamsMember member, StreamsTask item)
     {
         var ownCopies = Enum.GetValues<TaskRole>().Count(role => member.OwnedSince(item with { Role = role }) is not null);

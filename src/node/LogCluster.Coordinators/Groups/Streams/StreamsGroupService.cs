@@ -7,7 +7,7 @@ using static LogCluster.Protocol.StreamsGroupDescribeResponse;
 namespace LogCluster.Coordinators.Groups.Streams;
 
 /// <summary>
-/// The requests of streams groups (KIP-1071) on a <see cref="GroupCoordinator"/>. Thread-safe. Errors are in the responses.
+/// Handles streams group requests (KIP-1071) on a <see cref="GroupCoordinator"/>. Errors are returned in the responses. Thread-safe.
 /// </summary>
 public sealed class StreamsGroupService(GroupCoordinator coordinator)
 {
@@ -46,7 +46,7 @@ public sealed class StreamsGroupService(GroupCoordinator coordinator)
             ),
         };
 
-    /// <summary>What the response says of a group that cannot be described.</summary>
+    /// <summary>Builds the error entry for a group that cannot be described.</summary>
     public static DescribedGroup Undescribed(string groupId, Fault fault) =>
         new()
         {

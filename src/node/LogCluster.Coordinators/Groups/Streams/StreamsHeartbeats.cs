@@ -54,7 +54,10 @@ internal static class StreamsHeartbeats
 
     public static StreamsHeartbeatResult Rejected(Fault fault) => new(new() { ErrorCode = fault.Code, ErrorMessage = fault.Message }, []);
 
-    /// <summary>A task whose topic was deleted is not a member error; the member only has to revoke the task.</summary>
+    /// <summary>
+    /// Rejects reported tasks that are not in the topology. A task whose topic was deleted is not an error; the member only has to revoke
+    /// it.
+    /// </summary>
     private static Fault? CheckTasks(StreamsGroup group, StreamsHeartbeat heartbeat, MetadataImage image)
     {
         if (heartbeat is not { Request.MemberEpoch: > 0, Owned: { } reported } || group.LayoutIn(image) is not { Problem: null } layout)
@@ -71,7 +74,10 @@ internal static class StreamsHeartbeats
             .FirstOrDefault();
     }
 
-    /// <summary>The first member sets the topology, so an application changes it by stopping all its instances.</summary>
+    /// <summary>
+    /// Validates a join, and creates the group if necessary. The first member sets the topology, so changing it requires stopping all
+    /// instances.
+    /// </summary>
     private static Fault? Admit(Group? found, StreamsGroupHeartbeatRequest request, StreamsTopology topology, GroupDecisionBuilder decision)
     {
         var records = new StreamsRecords(request.GroupId);
@@ -213,7 +219,7 @@ internal sealed record StreamsHeartbeat(
         };
 }
 
-/// <summary>The response to a heartbeat, and the internal topics that the broker should create in the name of its sender.</summary>
+/// <summary>A heartbeat response, with the internal topics that the broker should create on the sender's behalf.</summary>
 public sealed record StreamsHeartbeatResult(
     StreamsGroupHeartbeatResponse Response,
     IReadOnlyList<CreateTopicsRequest.CreatableTopic> MissingTopics

@@ -9,7 +9,7 @@ namespace LogCluster.Coordinators.Groups.Streams;
 /// <summary>Converts between a streams group and Kafka's records of it.</summary>
 internal sealed class StreamsRecords(string groupId) : IModernRecords<StreamsMember, ValueSet<StreamsTask>>
 {
-    /// <summary>The number of a member's first state in these records.</summary>
+    /// <summary>The stored value of the first member state. Streams records number member states from 1.</summary>
     private const int FirstState = 1;
 
     /// <summary>Returns the id of the streams group that a record belongs to; null for a key of another kind of group.</summary>

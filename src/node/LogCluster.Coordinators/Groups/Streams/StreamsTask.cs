@@ -5,7 +5,7 @@ internal readonly record struct StreamsTask(string Subtopology, int Partition, T
 {
     public StreamsTask Active => this with { Role = TaskRole.Active };
 
-    /// <summary>The partition comes first, so neighbours in this order belong to different subtopologies.</summary>
+    /// <summary>Orders tasks by role, partition and subtopology, so that adjacent tasks belong to different subtopologies.</summary>
     public int CompareTo(StreamsTask other) =>
         (Role, Partition).CompareTo((other.Role, other.Partition)) is var order and not 0
             ? order
@@ -29,6 +29,7 @@ internal static class TaskLists
     public static IEnumerable<StreamsTask> Of(string subtopology, List<int> partitions, TaskRole role) =>
         partitions.Select(partition => new StreamsTask(subtopology, partition, role));
 
+    /// <summary>Flattens the per-role task lists of a message or record.</summary>
     /// <param name="byRole">The active, the standby and the warm-up list.</param>
     public static IEnumerable<TResult> Read<T, TResult>(List<T>[] byRole, Func<T, TaskRole, IEnumerable<TResult>> read) =>
         byRole.SelectMany((list, role) => list.SelectMany(ids => read(ids, (TaskRole)role)));

@@ -9,7 +9,7 @@ namespace LogCluster.Coordinators.Groups.Streams;
 /// <summary>The topics that a Streams application reads and needs, as its members declare them (KIP-1071). Immutable.</summary>
 internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
 {
-    /// <summary>Deriving the partition counts is quadratic in this number at worst.</summary>
+    /// <summary>The maximum number of subtopologies. Deriving partition counts takes quadratic time in the worst case.</summary>
     private const int SubtopologiesMax = 1_000;
 
     public static readonly StreamsTopology None = new(new() { Epoch = -1 });

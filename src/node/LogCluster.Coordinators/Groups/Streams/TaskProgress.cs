@@ -3,14 +3,16 @@ using TaskOffsets = System.Collections.Immutable.ImmutableSortedDictionary<LogCl
 
 namespace LogCluster.Coordinators.Groups.Streams;
 
-/// <summary>The state that a member has on its disk, also of tasks that it does not own. Keys have the active role. Immutable.</summary>
+/// <summary>
+/// The progress of a member's local state stores, including those of tasks that it does not own. Keys use the active role. Immutable.
+/// </summary>
 /// <param name="Offsets">For each task, the sum of the changelog offsets that its stores have reached.</param>
 /// <param name="EndOffsets">The sum of the end offsets of those changelogs.</param>
 internal sealed record TaskProgress(TaskOffsets Offsets, TaskOffsets EndOffsets)
 {
     public static readonly TaskProgress None = new(TaskOffsets.Empty, TaskOffsets.Empty);
 
-    /// <summary>A missing list has not changed.</summary>
+    /// <summary>Returns the progress updated from a heartbeat. An omitted list is unchanged.</summary>
     public TaskProgress After(StreamsGroupHeartbeatRequest request) =>
         new(Read(request.TaskOffsets) ?? Offsets, Read(request.TaskEndOffsets) ?? EndOffsets);
 

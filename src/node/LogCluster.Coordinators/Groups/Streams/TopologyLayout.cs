@@ -7,7 +7,7 @@ using LogCluster.Protocol.GroupRecords;
 namespace LogCluster.Coordinators.Groups.Streams;
 
 /// <summary>
-/// A topology on the topics of a cluster: its partition counts and its tasks, or the reason why it cannot run yet. Immutable.
+/// A topology resolved against the cluster's topics: its partition counts and tasks, or the reason why it cannot run yet. Immutable.
 /// </summary>
 internal sealed class TopologyLayout
 {
@@ -53,8 +53,8 @@ internal sealed class TopologyLayout
     private List<StreamsGroupTopologyValue.TopicInfo> Missing { get; } = [];
 
     /// <summary>
-    /// A repartition topic with several writers follows the first one, as in Kafka's streams groups. The classic protocol follows the
-    /// widest one, and topics that exist with those numbers are good, too.
+    /// Resolves a topology against the metadata. A repartition topic with several writers takes its partition count from the first, as in
+    /// Kafka streams groups. The classic protocol uses the largest count, so existing topics with that count are also accepted.
     /// </summary>
     public static TopologyLayout Of(StreamsTopology topology, MetadataImage image)
     {
@@ -92,7 +92,10 @@ internal sealed class TopologyLayout
             }),
         });
 
-    /// <summary>A repartition topic without a number of its own gets that of the widest input of a subtopology that writes it.</summary>
+    /// <summary>
+    /// Derives the partition counts of a topology's topics. A repartition topic without an explicit count inherits the largest input count
+    /// of a subtopology that writes to it.
+    /// </summary>
     public static Dictionary<string, int> DeriveCounts(
         StreamsTopology topology,
         Func<string, int> ofSource,
@@ -122,8 +125,8 @@ internal sealed class TopologyLayout
     }
 
     /// <summary>
-    /// Kafka visits subtopologies in the order of a Java hash table of their ids. We must get its numbers, or it could not take a group
-    /// back. The table has 16 buckets, and doubles when it is more than three quarters full.
+    /// Orders subtopologies as Kafka does, by their ids' positions in a Java hash table. A rollback to Kafka requires identical partition
+    /// counts. The table starts with 16 buckets, and doubles when it is more than three quarters full.
     /// </summary>
     private static List<StreamsGroupTopologyValue.Subtopology> InKafkasOrder(List<StreamsGroupTopologyValue.Subtopology> parts)
     {
@@ -139,7 +142,10 @@ internal sealed class TopologyLayout
         ];
     }
 
-    /// <summary>Joined topics need equal partition counts. Only repartition topics without a number of their own can adapt.</summary>
+    /// <summary>
+    /// Enforces equal partition counts for joined topics, and returns a status if that fails. Only repartition topics without an explicit
+    /// count can be adjusted.
+    /// </summary>
     private StreamsStatus? Copartition()
     {
         foreach (var (part, set) in Topology.Value.Subtopologies.SelectMany(part => part.CopartitionGroups, (part, set) => (part, set)))
@@ -165,7 +171,7 @@ internal sealed class TopologyLayout
 /// <summary>A condition of a streams group that its members learn with each heartbeat.</summary>
 internal sealed record StreamsStatus(StreamsStatusCode Code, string Detail);
 
-/// <summary>The problems that a heartbeat reports to a streams member, with the numbers of KIP-1071.</summary>
+/// <summary>The status codes in a streams heartbeat response. The numeric values are those of KIP-1071.</summary>
 internal enum StreamsStatusCode : sbyte
 {
     StaleTopology,
