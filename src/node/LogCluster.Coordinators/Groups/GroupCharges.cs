@@ -7,8 +7,8 @@ namespace LogCluster.Coordinators.Groups;
 /// Charges one shard's groups to the node's group memory pool, and decides whether a request may enlarge them. Records are always applied,
 /// so loading a shard may exceed the limit.
 /// <para>
-/// A group counts for the last user that made it grow, and after a load for the tenant of its id. When that share is used up, the user
-/// gets no new group. Its existing groups then grow into its share of the spare budget, so that they can still rebalance.
+/// A group is charged to the last user that enlarged it or, after loading, to the tenant of its id. A user whose share is exhausted cannot
+/// create groups. Its existing groups then use its share of the spare pool, so that they can still rebalance.
 /// </para>
 /// It belongs to the loop of its shard.
 /// </summary>

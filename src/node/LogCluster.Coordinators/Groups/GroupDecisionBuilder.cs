@@ -92,7 +92,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
         };
 }
 
-/// <summary>The parts of a shard that its commands use, for the time of one leadership.</summary>
+/// <summary>The shard state and services that commands use. Valid until this node loses leadership of the shard.</summary>
 internal sealed record GroupShard(GroupTable Table, ICommandHost Host, HostTimers Timers, GroupSettings Settings, IGroupContext Context)
 {
     public HostTimer Schedule(long afterMs, Func<long> dependsOn, Action<GroupDecisionBuilder> onDue) =>

@@ -34,10 +34,7 @@ internal sealed class TransactionTable
         RemovalEndOffset = 0;
     }
 
-    /// <summary>
-    /// Applies one record of the log. Throws <see cref="InvalidDataException"/>, and changes nothing, for a record that no coordinator
-    /// writes.
-    /// </summary>
+    /// <summary>Applies one log record. An invalid record throws <see cref="InvalidDataException"/> and changes nothing.</summary>
     public void Apply(in AppliedRecord record)
     {
         var (id, transaction) = TransactionRecords.Read(record);

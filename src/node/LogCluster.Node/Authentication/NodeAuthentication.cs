@@ -86,7 +86,9 @@ public sealed class NodeAuthentication
 
     internal ClientSecurity ToControllers { get; private set; } = ClientSecurity.None;
 
-    /// <summary>Prepares TLS for an HTTP listener. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Sets up TLS for the HTTP listener. Throws <see cref="BrokerConfigurationException"/> if its settings or certificates are invalid.
+    /// </summary>
     public TlsServer OpenHttps() => Explained(HttpListener, () =>
         {
             var (settings, context) = (_settings.OfListener(HttpListener), ContextOf(HttpListener));
@@ -171,7 +173,10 @@ public sealed class NodeAuthentication
         _refusals.Add(listener, remote, reason, knownUser);
     }
 
-    /// <summary>Reads all certificates and secrets. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Loads the certificates and secrets of all listeners. Throws <see cref="BrokerConfigurationException"/> if one is invalid or
+    /// unreadable.
+    /// </summary>
     public void Open(NodeSettings node)
     {
         _node = node;

@@ -24,8 +24,8 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
     public AuditLog Audit => audit;
 
     /// <summary>
-    /// The metadata whose ACLs are in force. Null until the metadata is newer than the start of this node: older ACLs may allow what has
-    /// been revoked.
+    /// The metadata image whose ACLs are enforced. Null until the metadata is newer than this node's startup, because older ACLs may grant
+    /// revoked permissions.
     /// </summary>
     public MetadataImage? Image
     {

@@ -57,8 +57,8 @@ public sealed partial class BrokerLifecycle(
     public long EpochForShutdownMarker => BrokerEpoch >= 0 ? BrokerEpoch : identity.PreviousEpoch;
 
     /// <summary>
-    /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> with one
-    /// plain sentence when the controller rejects it, or when none responds within <paramref name="timeout"/>.
+    /// Registers this broker, and returns when it has applied its own registration. Throws <see cref="InvalidDataException"/> if the
+    /// cluster id is wrong, this node is a duplicate, or no controller accepts the registration within <paramref name="timeout"/>.
     /// </summary>
     /// <param name="stop">
     /// Cancels retries but not an attempt in progress, because the clean shutdown marker needs the resulting epoch.
@@ -229,7 +229,7 @@ public sealed partial class BrokerLifecycle(
                     _mayStop.TrySetResult();
                 break;
             case ErrorCode.BrokerIdNotRegistered or ErrorCode.StaleBrokerEpoch when !_isStopping:
-                // Somebody removed the registration, or the same broker runs twice. The controller decides which one stays.
+                // The broker was unregistered, or is running twice. The controller decides which process stays registered.
                 await TryRegisterAsync();
                 break;
         }

@@ -13,10 +13,10 @@ namespace LogCluster.Node.Controllers;
 /// Detects whether a broker died together with the previous active controller (decision 0009). A timeout proves nothing, and a refused
 /// connection may come from a firewall or another machine. A broker therefore counts as dead in only two cases:
 /// <list type="bullet">
-/// <item>A broker that is a voter refuses at its address in the quorum, which all voters must reach. Or it has just closed its connection
-/// to this node, and accepts no other.</item>
-/// <item>Another broker refuses at an address that has accepted this node during the same registration, and a controller has just closed
-/// its connection. Without that close, healthy brokers need seconds to find the successor.</item>
+/// <item>A voter refuses connections at its quorum address, which all voters must be able to reach. Alternatively, it has just closed its
+/// connection to this node and accepts no new one.</item>
+/// <item>A non-voter refuses connections at an address that worked during the same registration, and a controller has just closed its
+/// connection. Without that close, healthy brokers take seconds to find the new controller.</item>
 /// </list>
 /// Thread-safe.
 /// </summary>

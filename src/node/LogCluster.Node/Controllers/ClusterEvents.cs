@@ -22,7 +22,7 @@ internal sealed partial class ClusterEvents(
     ILogger logger
 )
 {
-    /// <summary>Changes within this time share a line.</summary>
+    /// <summary>The delay between comparisons. Changes within it are logged in one line.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>

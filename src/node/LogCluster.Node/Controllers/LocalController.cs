@@ -16,7 +16,7 @@ public sealed class LocalController(
     VoterAdministration voters
 )
 {
-    /// <summary>The offset up to which it has applied the metadata log, uncommitted records included.</summary>
+    /// <summary>The offset up to which this controller has applied the metadata log, including uncommitted records.</summary>
     public OffsetMonitor Applied => host.Applied;
 
     public bool IsActive => raft.IsLeader;

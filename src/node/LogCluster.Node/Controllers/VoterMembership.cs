@@ -16,8 +16,8 @@ namespace LogCluster.Node.Controllers;
 /// id. Under kraft.version 0, a voter reports once to each new leader, which requires that for an upgrade. As in Kafka, the check runs once
 /// per fetch timeout, but more often until the first join. One loop runs until the node stops.
 /// <para>
-/// Unlike Kafka, it ends this node if the voter with its id runs on another machine, and stays an observer until its next start if an
-/// operator has removed it. It asks the leader about both, because its own log may be far behind.
+/// Unlike Kafka, this node terminates if a voter with its id runs on another machine. If an operator has removed it, it remains an observer
+/// until it restarts. It queries the leader for both checks, because its own log may be far behind.
 /// </para>
 /// </summary>
 /// <param name="fail">Terminates the node with a message for the operator.</param>

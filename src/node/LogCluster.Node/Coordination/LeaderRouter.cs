@@ -11,8 +11,8 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.Node.Coordination;
 
 /// <summary>
-/// Routes a call to the leaders of partitions: directly where this node leads, otherwise as a request. Each router has connections of its
-/// own, so the slow calls of one purpose do not delay another. Thread-safe.
+/// Routes calls to partition leaders: directly if this node is the leader, otherwise over the network. Each router has its own connections,
+/// so slow calls for one purpose do not delay others. Thread-safe.
 /// </summary>
 /// <param name="purpose">The prefix of the client id.</param>
 /// <param name="timeout">How long a leader may take to respond.</param>

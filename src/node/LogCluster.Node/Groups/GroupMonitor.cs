@@ -26,7 +26,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     private readonly WallClockWatch _wallClock = new(time);
     private readonly AsyncSignal _stop = new(time);
 
-    /// <summary>Null until the broker runs.</summary>
+    /// <summary>The source of group samples; null until the broker is running.</summary>
     private volatile GroupSampler? _sampler;
 
     /// <summary>The most urgent statuses of the latest sampling round.</summary>

@@ -41,5 +41,5 @@ public sealed class GroupReports
             : null;
 }
 
-/// <summary>The number of a node's groups by state and type, and samples of the first ones by name.</summary>
+/// <summary>The number of this node's groups by state and type, with samples of the first groups in id order.</summary>
 public sealed record GroupStats(IReadOnlyDictionary<(string State, string Type), int> States, IReadOnlyList<GroupSample> Samples);

@@ -51,7 +51,7 @@ public sealed class LogLevels
     public IEnumerable<(string Logger, string Level)> All =>
         [(Root, NameOf(_root)), .. Areas.Select(area => (NameOf(area), NameOf(LevelOf(area))))];
 
-    /// <summary>Reads the configured levels. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>Parses the configured log levels. Throws <see cref="BrokerConfigurationException"/> for an unknown area or level.</summary>
     public static LogLevels From(NodeConfig config)
     {
         var levels = new LogLevels();

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Logging;
 
 /// <summary>
-/// The loggers of a node, one for each area. They apply the levels in force, and summarise events that repeat. Thread-safe.
+/// Provides one logger per log area. The loggers apply the current log levels and summarize repeated events. Thread-safe.
 /// </summary>
 public sealed class NodeLogging
 {

@@ -20,7 +20,7 @@ public sealed partial class DirectoryStalls(LogDirectorySet directories, TimeSpa
     private readonly AsyncSignal _stop = new(time);
     private volatile string[] _stalled = [];
 
-    /// <summary>A sentence for each directory whose disk does not respond. From any thread.</summary>
+    /// <summary>An error message for each stalled log directory. Thread-safe.</summary>
     public IEnumerable<string> Reasons =>
         _stalled.Select(path => $"The disk of {path} has not responded for {new Duration(limit)} (log.dir.failure.timeout.ms).");
 

@@ -14,7 +14,7 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
     /// <summary>The shortest time between two flushes by age.</summary>
     private const long FlushIntervalMs = 1_000;
 
-    /// <summary>The time between attempts to delete files that somebody still reads.</summary>
+    /// <summary>The interval between attempts to delete files that are still being read.</summary>
     private const long UnlinkIntervalMs = 5_000;
 
     /// <summary>The time between retention attempts while the clock is not trusted. They enforce only sizes and trims.</summary>

@@ -56,8 +56,7 @@ public static class BootstrapFile
     }
 
     /// <summary>
-    /// Reads the first records of a new cluster. Null if there are none. Throws <see cref="InvalidDataException"/> with one plain sentence
-    /// if it is damaged.
+    /// Reads a new cluster's bootstrap records; null if there are none. Throws <see cref="InvalidDataException"/> if the file is corrupt.
     /// </summary>
     public static IReadOnlyList<IMetadataRecord>? Read(IDisk disk, string directory, QuorumRecords format) =>
         ReadFile(disk, Path.Combine(directory, Name), format)

@@ -200,7 +200,7 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
 /// it. A minority from the wrong cluster has no effect. Thread-safe.
 /// </summary>
 /// <param name="controllerCount">The number of other controllers in the configuration.</param>
-/// <param name="fail">Called at most once, with one plain sentence.</param>
+/// <param name="fail">Called at most once, with an error for the operator.</param>
 internal sealed class ClusterIdCheck(string clusterId, int controllerCount, Action<Exception> fail)
 {
     private readonly Lock _lock = new();

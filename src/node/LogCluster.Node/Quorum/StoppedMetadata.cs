@@ -12,8 +12,8 @@ namespace LogCluster.Node.Quorum;
 public static class StoppedMetadata
 {
     /// <summary>
-    /// Builds the metadata image from the files of a stopped node. Throws <see cref="InvalidDataException"/> with one plain sentence for a
-    /// record that this version does not know.
+    /// Builds the metadata image from a stopped node's files. Throws <see cref="InvalidDataException"/> for a record that this version
+    /// cannot read.
     /// </summary>
     public static MetadataImage Read(PartitionLog log, SnapshotStore snapshots)
     {

@@ -135,7 +135,7 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
 }
 
 /// <summary>The options that apply to all partitions of one fetch.</summary>
-/// <param name="BytesMin">The fetch waits for so many bytes, but at most for <paramref name="WaitMsMax"/>.</param>
+/// <param name="BytesMin">The minimum bytes to wait for, up to <paramref name="WaitMsMax"/>.</param>
 /// <param name="BytesMax">The limit for all partitions together. The first batch may exceed it.</param>
 /// <param name="RequestBytes">The size of the request, which a long wait holds in memory.</param>
 public readonly record struct FetchOptions(int BytesMin, int BytesMax, int WaitMsMax, int RequestBytes)

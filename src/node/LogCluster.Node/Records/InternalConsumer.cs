@@ -158,7 +158,9 @@ public sealed record FetchedBatches(
     IEnumerable<(long ProducerId, long FirstOffset)>? Aborted = null
 )
 {
-    /// <summary>The log was truncated, and has other records from here on than the reader has seen. There are no bytes then.</summary>
+    /// <summary>
+    /// The offset and epoch from which a truncated log diverges from what the reader has seen. If it is set, no batches are returned.
+    /// </summary>
     public OffsetAndEpoch? Diverging { get; init; }
 
     /// <inheritdoc cref="PartitionRead.Mark"/>

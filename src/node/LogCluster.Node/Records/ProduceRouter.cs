@@ -18,7 +18,7 @@ namespace LogCluster.Node.Records;
 /// <item>It waits until the sender's quota on this node covers it. A leader could only mute the connection that all senders share.</item>
 /// <item>The <see cref="ProduceService"/> of the leader checks the sender again, and appends with acks=all.</item>
 /// </list>
-/// Writes may overtake each other, so a caller that needs an order has one at a time for each partition.
+/// Concurrent writes may be reordered, so a caller that requires ordering sends one write at a time per partition.
 /// </summary>
 public sealed class ProduceRouter(RecordContext node, ProduceService local, LeaderRouter router)
 {

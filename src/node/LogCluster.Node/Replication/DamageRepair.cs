@@ -88,6 +88,6 @@ internal enum RepairOutcome
     /// <summary>The leader did not respond, or its copy of these records is damaged, too.</summary>
     Postponed,
 
-    /// <summary>The logs differ, as after a compaction. This one has to be copied as a whole.</summary>
+    /// <summary>The logs differ, for example after compaction, so the whole replica must be recopied.</summary>
     Impossible,
 }

@@ -8,12 +8,12 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Logs which brokers join and leave the ISR of partitions that this node leads, and how far behind they are. A broker that leaves many
-/// together costs one line. <see cref="OnChanged"/> may be called from any thread; started and stopped once.
+/// Logs the brokers that join or leave the ISR of locally led partitions, with their lag. Simultaneous changes for one broker share a line.
+/// Any thread may call <see cref="OnChanged"/>; started and stopped once.
 /// </summary>
 internal sealed partial class IsrEvents(IReplicaBrokers brokers, TimeProvider time, ILogger logger)
 {
-    /// <summary>Changes within this time share a line.</summary>
+    /// <summary>The batching interval. ISR changes within it are logged in one line.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
     private readonly Mailbox<Change> _changes = new();

@@ -7,8 +7,8 @@ namespace LogCluster.Node.Settings;
 public static class AuthorizerSettings
 {
     /// <summary>
-    /// Reads the settings of the authorizer. Null without an authorizer. Throws <see cref="BrokerConfigurationException"/> with one plain
-    /// sentence.
+    /// Parses the authorizer settings; null if no authorizer is configured. Throws <see cref="BrokerConfigurationException"/> if they are
+    /// invalid.
     /// </summary>
     public static AccessPolicy? PolicyOf(NodeConfig config)
     {

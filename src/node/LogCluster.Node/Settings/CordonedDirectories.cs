@@ -17,7 +17,7 @@ public static class CordonedDirectories
     private static IEnumerable<string> Trimmed(string[] paths) => paths.Select(path => Path.TrimEndingDirectorySeparator(path));
 
     /// <summary>
-    /// Checks a value of <c>cordoned.log.dirs</c>. Null if a node with this configuration may have the value; otherwise one plain sentence.
+    /// Validates a <c>cordoned.log.dirs</c> value against a node's log directories. Returns an error message, or null if it is valid.
     /// </summary>
     public static string? FaultOf(string? value, NodeConfig config)
     {

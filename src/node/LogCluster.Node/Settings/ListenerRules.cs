@@ -10,7 +10,8 @@ internal static class ListenerRules
     private const string InterBrokerKey = "inter.broker.listener.name";
 
     /// <summary>
-    /// Reads the security protocol of each listener. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
+    /// Parses the security protocol of each listener. Throws <see cref="BrokerConfigurationException"/> for a malformed or conflicting
+    /// entry.
     /// </summary>
     public static SortedDictionary<string, SecurityProtocol> ReadProtocols(NodeConfig config)
     {

@@ -26,7 +26,9 @@ public sealed record ListenerSpec(string Name, PeerAddress Address)
     public static bool IsHost(string host) =>
         host.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '_' or ':' or '%');
 
-    /// <summary>Reads a list of listeners. Null if the list is invalid; <paramref name="fault"/> is then one plain sentence.</summary>
+    /// <summary>
+    /// Parses a list of listeners. If the list is invalid, returns null with an error message in <paramref name="fault"/>.
+    /// </summary>
     public static IReadOnlyList<ListenerSpec>? TryParseList(string key, string[] entries, out string? fault)
     {
         var specs = new List<ListenerSpec>();

@@ -35,7 +35,7 @@ public sealed record NodeSettings(
     /// <summary>The listener on which brokers reach each other.</summary>
     public string InterBrokerListener { get; private init; } = "";
 
-    /// <summary>The addresses for AMQP clients. Each has the name, and so the TLS and the users, of one of the listeners.</summary>
+    /// <summary>The AMQP listeners. Each is named after a Kafka listener, whose TLS settings and users it shares.</summary>
     public IReadOnlyList<ListenerSpec> AmqpListeners { get; private init; } = [];
 
     public GatewaySettings Gateway { get; private init; } = GatewaySettings.None;
@@ -139,7 +139,9 @@ public sealed record NodeSettings(
         return spec with { Address = spec.Address with { Host = asVoter ?? (Quorum.IsAlone ? "localhost" : HostName.Value) } };
     }
 
-    /// <summary>The host that the certificate of a listener must have, for a client that came to this local address.</summary>
+    /// <summary>
+    /// Returns the host name that a listener's certificate must contain for a client that connected to this local address.
+    /// </summary>
     public string CertifiedHostOf(string listener, PeerAddress local) =>
         Configured(AllListeners.First(spec => spec.Name == listener)) is { NamesHost: true } named ? named.Address.Host
         : ListenerSpec.IsLoopback(local.Host) ? "localhost"
@@ -158,9 +160,7 @@ public sealed record NodeSettings(
     public static string FullPathOf(string directory, string baseDirectory) =>
         Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
 
-    /// <summary>
-    /// Reads and checks the settings of a node. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
-    /// </summary>
+    /// <summary>Parses and validates a node's settings. Throws <see cref="BrokerConfigurationException"/> if they are invalid.</summary>
     public static NodeSettings From(NodeConfig config, string baseDirectory)
     {
         var roles = config.ProcessRoles;
@@ -244,5 +244,5 @@ public sealed record NodeSettings(
     }
 }
 
-/// <summary>The configuration is invalid. The message is one plain sentence for the operator.</summary>
+/// <summary>Thrown for an invalid configuration. The message is a plain sentence intended for the operator.</summary>
 public sealed class BrokerConfigurationException(string message) : Exception(message);

@@ -26,9 +26,7 @@ public sealed record QuorumSettings(
     /// <summary>Whether a controller that is not a voter requests to become one (<c>controller.quorum.auto.join.enable</c>).</summary>
     public bool JoinsByItself { get; init; }
 
-    /// <summary>
-    /// Reads and checks the settings of the quorum. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.
-    /// </summary>
+    /// <summary>Parses and validates the quorum settings. Throws <see cref="BrokerConfigurationException"/> if they are invalid.</summary>
     public static QuorumSettings From(NodeConfig config) =>
         new(
             [.. config.ControllerListenerNames.Select(name => name.ToUpperInvariant())],
