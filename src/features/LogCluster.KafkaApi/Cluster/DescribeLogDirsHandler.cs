@@ -95,7 +95,7 @@ public sealed class DescribeLogDirsHandler(PartitionTable partitionTable, bool s
             OffsetLag = Math.Max(partition.HighWatermark.Current - partition.Log.LogEndOffset, 0),
             DamagedOffset = partition.Faults.Damage?.Offset ?? -1,
             DamagedFile = partition.Faults.Damage?.File ?? "",
-            IsRefetching = partition.Log.Marks.RequiresRefetch,
+            IsRefetching = partition.Faults.RequiresRefetch,
             WasTruncated = partition.Log.RecoveryReport.DamagedFiles.Count > 0,
             EndOffset = IsInDoubt(partition) ? partition.Log.LogEndOffset : -1,
             LatestEpoch = IsInDoubt(partition) ? partition.Log.LeaderEpochs.Latest.Value : -1,

@@ -25,6 +25,9 @@ public sealed class ReplicaFaults
     /// <summary>True if the log is corrupt or has failed. Another replica must take over, and the log is then copied from it.</summary>
     public bool NeedsRepair => Damage is not null || Log.IsFailed;
 
+    /// <summary>Whether the log may have missed a tombstone or marker, so that a new copy must replace it (decision 0040).</summary>
+    public bool RequiresRefetch => Log.Marks.RequiresRefetch;
+
     /// <summary>The first damage that was found and not repaired yet; null if there is none. Retention may remove it, too.</summary>
     public LogDamage? Damage => _damage.IsEmpty ? null : _damage.Find(damage => damage.Offset >= Log.LogStartOffset);
 
