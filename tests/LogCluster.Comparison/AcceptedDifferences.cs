@@ -154,6 +154,7 @@ internal static class AcceptedDifferences
         new(ApiKey.IncrementalAlterConfigs, "errors.", "ErrorMessage", OwnWords),
         new(ApiKey.UpdateFeatures, "back to the former release, unsafely", "ErrorMessage", OwnWords),
         new(ApiKey.ConsumerGroupHeartbeat, "", "ErrorMessage", OwnWords),
+        new(ApiKey.ConsumerGroupHeartbeat, "the former epoch without partitions", "", "Kafka fences a member for an unchanged retry"),
         new(ApiKey.ConsumerGroupHeartbeat, "an unknown group", "ErrorCode", JoinsAgain),
         new(
             ApiKey.ConsumerGroupHeartbeat,

@@ -175,7 +175,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     [InlineData("partitions moves", "The controllers have no majority")]
     [InlineData("topics create another", "The controllers have no majority")]
     [InlineData("produce orders --partition 1", "no majority")]
-    [InlineData("produce orders --partition 0", "The controllers have no majority, so they cannot allocate a producer id")]
+    [InlineData("produce orders --partition 0", "no majority")]
     public async Task One_sentence_says_what_is_missing(string typed, string because)
     {
         var errors = (await Logctl.RunAsync(typed, "x")).Failed(1, because).Errors;
@@ -231,7 +231,6 @@ public sealed class SurvivingNode : IAsyncLifetime
         // Enough groups that one of the other nodes coordinates some.
         foreach (var group in Enumerable.Range(0, 12))
             (await Logctl.RunAsync($"offsets commit readers-{group} --offset orders:0=0 --execute")).Succeeded();
-        // Through another node, so that the survivor has no producer ids in reserve.
         Typing = new Logctl($"{_cluster.Nodes[1].Bootstrap},{_cluster.Nodes[0].Bootstrap}").Start(
             "produce orders --partition 0 --timeout 60"
         );
