@@ -36,11 +36,19 @@ internal static class KafkaDump
         {
             var file = Path.Combine(copy.FullName, Path.GetFileName(snapshot));
             File.Copy(snapshot, file);
+            var shell = new Tool(KafkaTools.Script, "metadata-shell", "--snapshot", file, "find", path) { TimeLimit = Wait.DefaultTimeout };
             for (var attempt = 1; ; attempt++)
             {
-                var paths = await KafkaTools.Run("metadata-shell", "--snapshot", file, "find", path).OutputAsync();
-                if (expected.All(paths.Contains) || attempt == ShellAttemptsMax)
-                    return paths;
+                try
+                {
+                    var paths = await shell.OutputAsync();
+                    if (expected.All(paths.Contains) || attempt == ShellAttemptsMax)
+                        return paths;
+                }
+                catch (TimeoutException) when (attempt < ShellAttemptsMax)
+                {
+                    // On a busy machine, the shell sometimes hangs after it has read the whole snapshot.
+                }
             }
         }
         finally
