@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Admin.Health;
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Backups;
@@ -56,6 +57,9 @@ public sealed class MigrationLevelTests
             Assert.Empty(await SetLimitAsync(connection));
             var extensions = (await new TestRpc(connection).CallAsync(RpcCalls.DescribeMetadataExtensions, new())).Response;
             Assert.True(extensions is { Level: (short)ReleaseLevel.V011, CatalogEntryCount: 1, HasBackup: true });
+            using var admin = cluster.OpenAdmin(1);
+            var metadata = (await MigrationCheck.RunAsync(admin)).Single(check => check.Area == "metadata");
+            Assert.Equal([new Finding.CatalogDropped(1, 0), new Finding.BackupEnds()], metadata.Problems);
         });
         Assert.Empty(cluster.Failures);
     }
