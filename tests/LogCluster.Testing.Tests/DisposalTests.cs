@@ -5,6 +5,7 @@ namespace LogCluster.Testing.Tests;
 /// <summary>Runs alone, because it counts what the whole process holds.</summary>
 [Collection(nameof(DisposalTests))]
 [CollectionDefinition(nameof(DisposalTests), DisableParallelization = true)]
+[Trait("Category", "Slow")]
 public sealed class DisposalTests
 {
     [Fact]

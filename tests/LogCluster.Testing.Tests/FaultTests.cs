@@ -2,6 +2,7 @@ using Xunit.Abstractions;
 
 namespace LogCluster.Testing.Tests;
 
+[Trait("Category", "Slow")]
 public sealed class FaultTests(ITestOutputHelper output)
 {
     [Theory]

@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
+[Trait("Category", "Slow")]
 public sealed class AmqpDeadLetterTests : IDisposable
 {
     private readonly TestBroker _broker = AmqpNodes.One();

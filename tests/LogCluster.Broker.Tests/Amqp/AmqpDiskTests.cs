@@ -7,6 +7,7 @@ using LogCluster.Storage;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>A durable queue needs room for its open messages, and not for those that are finished.</summary>
+[Trait("Category", "Slow")]
 public sealed class AmqpDiskTests
 {
     private const int DiskBytes = 16_000_000;

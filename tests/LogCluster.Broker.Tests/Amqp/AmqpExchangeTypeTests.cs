@@ -6,6 +6,7 @@ using LogCluster.Simulation.Amqp;
 
 namespace LogCluster.Broker.Tests.Amqp;
 
+[Trait("Category", "Slow")]
 public sealed class AmqpExchangeTypeTests
 {
     private static Table Fanout => new() { ["x-delayed-type"] = "fanout" };

@@ -8,6 +8,7 @@ using LogCluster.Simulation.Amqp;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>An operator resets the queue jobs forwards, or skips one of its messages. Each body is the offset of its message.</summary>
+[Trait("Category", "Slow")]
 public sealed class AmqpResetTests : IDisposable
 {
     private readonly MessageBroker _node = new(AmqpNodes.Listener);

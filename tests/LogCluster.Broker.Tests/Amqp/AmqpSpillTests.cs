@@ -5,6 +5,7 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>A temporary queue that outgrows its 8 MiB of memory.</summary>
+[Trait("Category", "Slow")]
 public sealed class AmqpSpillTests : IDisposable
 {
     private static readonly string Large = new('x', 100_000);

@@ -10,6 +10,7 @@ using LogCluster.Simulation.Net;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>Tests pooled bodies and pipelined writes. Released memory is poisoned, so an early release changes a body.</summary>
+[Trait("Category", "Slow")]
 public sealed class LargeMessageTests
 {
     private const string ReplyQueue = "amq.rabbitmq.reply-to";

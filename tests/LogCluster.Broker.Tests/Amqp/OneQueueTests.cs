@@ -10,6 +10,7 @@ using static LogCluster.Broker.Tests.Amqp.AmqpDeadLetterTests;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>A queue is the same for AMQP's consumers and for Kafka's share consumers, and has one set of settings.</summary>
+[Trait("Category", "Slow")]
 public sealed class OneQueueTests : IDisposable
 {
     private readonly MessageBroker _node = new(AmqpNodes.Listener, ("share.coordinator.state.topic.num.partitions", "1"));

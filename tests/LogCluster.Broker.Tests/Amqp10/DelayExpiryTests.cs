@@ -4,6 +4,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 namespace LogCluster.Broker.Tests.Amqp10;
 
 /// <summary>The automatic deletion of queues that have messages with a delivery delay.</summary>
+[Trait("Category", "Slow")]
 public sealed class DelayExpiryTests
 {
     private static Table Expiring => new() { ["x-expires"] = 20_000 };

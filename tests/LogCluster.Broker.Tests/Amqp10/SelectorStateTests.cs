@@ -7,6 +7,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 namespace LogCluster.Broker.Tests.Amqp10;
 
 /// <summary>The state that selectors add to a queue must not grow with the number of consumed messages.</summary>
+[Trait("Category", "Slow")]
 public sealed class SelectorStateTests
 {
     [Fact]

@@ -8,6 +8,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 namespace LogCluster.Broker.Tests.Amqp10;
 
 /// <summary>Topic subscriptions, client ids and delivery delays.</summary>
+[Trait("Category", "Slow")]
 public sealed class SubscriptionTests
 {
     private const string Prices = "/exchanges/amq.topic/prices";

@@ -9,6 +9,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Transaction;
 
 namespace LogCluster.Broker.Tests.Amqp10;
 
+[Trait("Category", "Slow")]
 public sealed class TransactionRecoveryTests
 {
     private const string StateTopic = "__transaction_state";

@@ -7,6 +7,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Transaction;
 
 namespace LogCluster.Broker.Tests.Amqp10;
 
+[Trait("Category", "Slow")]
 public sealed class TransactionTests
 {
     private const string Prices = "/exchanges/amq.topic/prices";

@@ -12,6 +12,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 
 namespace LogCluster.Broker.Tests.Backups;
 
+[Trait("Category", "Slow")]
 public sealed class BackupAccessTests
 {
     private const string Key = "a key of the operator";

@@ -16,6 +16,7 @@ using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 namespace LogCluster.Broker.Tests.Backups;
 
 /// <summary>Restore points under clock jumps, clones, upgrades, transactions and concurrent deletions.</summary>
+[Trait("Category", "Slow")]
 public sealed class BackupIntegrityTests
 {
     [Theory]

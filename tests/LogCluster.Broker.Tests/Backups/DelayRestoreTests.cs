@@ -8,6 +8,7 @@ using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 namespace LogCluster.Broker.Tests.Backups;
 
 /// <summary>Restores of single queues whose virtual host has messages with a JMS delivery delay.</summary>
+[Trait("Category", "Slow")]
 public sealed class DelayRestoreTests
 {
     [Theory]

@@ -10,6 +10,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Tests.Exchanges;
 
 /// <summary>Compares a <see cref="Dispatcher"/> and its <see cref="MessageSchedule"/> with a plain list of pending messages.</summary>
+[Trait("Category", "Slow")]
 public sealed class DispatcherTests
 {
     private const int WindowMs = 60;

@@ -10,6 +10,7 @@ using LogCluster.Simulation.Queues;
 namespace LogCluster.Broker.Tests.Exchanges;
 
 /// <summary>An exchange costs memory, reads and disk in proportion to its work.</summary>
+[Trait("Category", "Slow")]
 public sealed class ExchangeCostTests : IDisposable
 {
     private const int ReservedBytes = 4 << 20;

@@ -18,6 +18,7 @@ namespace LogCluster.Broker.Tests.Lifecycle;
 /// Creates, uses and deletes every kind of resource under new names, and checks that no collection of the node grows. To add a kind, add a
 /// row to <see cref="Kinds"/>.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class ResourceLeakTests
 {
     private const int CyclesPerRound = 16;

@@ -12,6 +12,7 @@ namespace LogCluster.Broker.Tests.Queues;
 /// Compares the <see cref="DeliveryWindow"/> of a declared queue with a model. The model searches a plain list for every decision. The
 /// queue has consumers and a member, and draws its priorities, TTL, delivery limit and length from the seed.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class DeclaredWindowTests
 {
     [Fact]

@@ -8,6 +8,7 @@ using LogCluster.Simulation.Queues;
 namespace LogCluster.Broker.Tests.Queues;
 
 /// <summary>A queue costs memory, reads and traffic in proportion to what its members take.</summary>
+[Trait("Category", "Slow")]
 public sealed class QueueCostTests : IDisposable
 {
     private readonly MessageBroker _node = new(("share.coordinator.state.topic.num.partitions", "1"), ("log.initial.task.delay.ms", "0"));

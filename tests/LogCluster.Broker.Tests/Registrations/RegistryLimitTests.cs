@@ -7,6 +7,7 @@ using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
 namespace LogCluster.Broker.Tests.Registrations;
 
 /// <summary>The time, work and memory limits of registry requests and record validation.</summary>
+[Trait("Category", "Slow")]
 public sealed class RegistryLimitTests
 {
     private const string Tag = "\0\0\0\0\u0001";

@@ -9,6 +9,7 @@ namespace LogCluster.Broker.Tests.Replication;
 /// Three real nodes that are killed, lose power and stand still, one at a time, while a producer with acks=all continues: what was
 /// acknowledged is at its offset on all three at the end.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class CrashingClusterTests
 {
     private const int Nodes = 3;
@@ -19,7 +20,6 @@ public sealed class CrashingClusterTests
 
     [Theory]
     [MemberData(nameof(Seeds))]
-    [Trait("Category", "Slow")]
     public void Acknowledged_records_keep_their_offsets(int seed)
     {
         using var cluster = TestCluster.Seeded(

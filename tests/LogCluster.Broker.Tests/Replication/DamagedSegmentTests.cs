@@ -10,6 +10,7 @@ namespace LogCluster.Broker.Tests.Replication;
 /// <summary>
 /// The scrubber finds what a disk has changed in old segments, and the node gets these records back from another replica.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class DamagedSegmentTests
 {
     private const int Segments = 6;

@@ -6,6 +6,7 @@ using Model = System.Collections.Immutable.ImmutableSortedDictionary<LogCluster.
 namespace LogCluster.Broker.Tests.Store;
 
 /// <summary>Compares <see cref="SortedTree"/> and <see cref="LogStore"/> with a sorted dictionary.</summary>
+[Trait("Category", "Slow")]
 public sealed class StoreTests
 {
     [Fact]

@@ -2,6 +2,7 @@ using LogCluster.Coordinators.ShareStates;
 
 namespace LogCluster.Coordinators.Tests.ShareStates;
 
+[Trait("Category", "Slow")]
 public sealed class StateRangesTests
 {
     [Fact]

@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.Server.Tests.Authentication;
 
+[Trait("Category", "Slow")]
 public sealed class OAuthTests : IDisposable
 {
     private static readonly string[] Login = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=OAUTHBEARER"];

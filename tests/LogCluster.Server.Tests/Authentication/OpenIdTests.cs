@@ -6,6 +6,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace LogCluster.Server.Tests.Authentication;
 
+[Trait("Category", "Slow")]
 public sealed class OpenIdTests : IAsyncLifetime
 {
     private static readonly OpenIdAttempt Mine = new("mine", "http://localhost/login");

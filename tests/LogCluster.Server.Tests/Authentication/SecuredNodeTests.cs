@@ -11,6 +11,7 @@ using LogCluster.Security.Tls;
 
 namespace LogCluster.Server.Tests.Authentication;
 
+[Trait("Category", "Slow")]
 public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNode>
 {
     public static TheoryData<string> Mechanisms => ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
@@ -106,7 +107,6 @@ public sealed class SecuredNodeTests(SecuredNode node) : IClassFixture<SecuredNo
     }
 
     [KafkaToolsFact]
-    [Trait("Category", "Slow")]
     public Task A_tool_of_Kafka_logs_in() => A_tool_of_Kafka_creates_a_topic("SCRAM-SHA-512");
 
     [KafkaToolsTheory]
