@@ -59,7 +59,8 @@ public sealed class MigrationLevelTests
             Assert.True(extensions is { Level: (short)ReleaseLevel.V011, CatalogEntryCount: 1, HasBackup: true });
             using var admin = cluster.OpenAdmin(1);
             var metadata = (await MigrationCheck.RunAsync(admin)).Single(check => check.Area == "metadata");
-            Assert.Equal([new Finding.CatalogDropped(1, 0), new Finding.BackupEnds()], metadata.Problems);
+            Assert.Equal([new Finding.CatalogDropped(1, 0)], metadata.Warnings);
+            Assert.Equal([new Finding.BackupEnds()], metadata.Problems);
         });
         Assert.Empty(cluster.Failures);
     }
