@@ -5,6 +5,7 @@ using System.Net.Sockets;
 namespace LogCluster.Server.Tests;
 
 /// <summary>Runs <c>logcluster dev</c> as a user does.</summary>
+[Trait("Category", "Slow")]
 public sealed class DevTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("logcluster-dev-").FullName;

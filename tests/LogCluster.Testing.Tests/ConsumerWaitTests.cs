@@ -3,6 +3,7 @@ using Confluent.Kafka.Admin;
 
 namespace LogCluster.Testing.Tests;
 
+[Trait("Category", "Slow")]
 public sealed class ConsumerWaitTests
 {
     [Theory]

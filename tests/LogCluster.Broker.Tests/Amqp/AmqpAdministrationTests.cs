@@ -7,6 +7,7 @@ using LogCluster.Simulation.Amqp;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>Kafka's administration on the queue jobs, which has two messages.</summary>
+[Trait("Category", "Slow")]
 public sealed class AmqpAdministrationTests : IDisposable
 {
     private const string Jobs = "jobs-queue";

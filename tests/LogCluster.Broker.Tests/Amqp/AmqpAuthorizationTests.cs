@@ -7,6 +7,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>The user shop may do everything with topics and groups, until a test denies something.</summary>
+[Trait("Category", "Slow")]
 public sealed class AmqpAuthorizationTests : IDisposable
 {
     private static readonly (string, string) Listener = ("amqp.listeners", $"SASL_PLAINTEXT://:{AmqpClient.Port}");

@@ -1,5 +1,6 @@
 namespace LogCluster.Broker.Tests.Amqp;
 
+[Trait("Category", "Slow")]
 public sealed class AmqpPriorityTests
 {
     [Fact]

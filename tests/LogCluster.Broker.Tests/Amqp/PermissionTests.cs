@@ -10,6 +10,7 @@ using static LogCluster.Broker.Tests.Support.AclRequests;
 namespace LogCluster.Broker.Tests.Amqp;
 
 /// <summary>RabbitMQ permissions and tags, beside Kafka ACLs.</summary>
+[Trait("Category", "Slow")]
 public sealed class PermissionTests : RabbitUserFixture
 {
     [Theory]

@@ -6,6 +6,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 
 namespace LogCluster.Broker.Tests.Amqp10;
 
+[Trait("Category", "Slow")]
 public sealed class AuthorizationTests : RabbitUserFixture
 {
     private Amqp10Client _client = null!;

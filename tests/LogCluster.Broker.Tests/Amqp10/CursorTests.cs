@@ -8,6 +8,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 namespace LogCluster.Broker.Tests.Amqp10;
 
 /// <summary>Selectors, browsers and message groups on queues.</summary>
+[Trait("Category", "Slow")]
 public sealed class CursorTests
 {
     [Theory]

@@ -4,6 +4,7 @@ using static LogCluster.Simulation.Amqp.Amqp10Client;
 
 namespace LogCluster.Broker.Tests.Amqp10;
 
+[Trait("Category", "Slow")]
 public sealed class OutcomeTests
 {
     [Fact]

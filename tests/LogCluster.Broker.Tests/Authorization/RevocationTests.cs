@@ -13,6 +13,7 @@ namespace LogCluster.Broker.Tests.Authorization;
 /// The access matrix over time. A user with all permissions sets up each kind of standing work. Then it loses each permission in turn, and
 /// we watch what still flows into the topic "out". A new kind of work needs a row here.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class RevocationTests : IDisposable
 {
     private static readonly Acl[] Permissions =

@@ -11,6 +11,7 @@ namespace LogCluster.Broker.Tests.Authorization;
 /// <summary>
 /// No offered API lets a caller without an ACL do or learn anything. A new API needs a request in <see cref="AccessProbes"/>.
 /// </summary>
+[Trait("Category", "Slow")]
 public sealed class StrangerTests
 {
     private const string Secret = "secret";

@@ -9,6 +9,7 @@ using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 namespace LogCluster.Broker.Tests.Backups;
 
 /// <summary>Thinning, garbage collection, repacking and the check for missing objects.</summary>
+[Trait("Category", "Slow")]
 public sealed class BackupMaintenanceTests
 {
     private static readonly (string, string)[] Brief = [("logcluster.backup.lag.ms", "2000"), ("logcluster.backup.retention.ms", "16000")];

@@ -7,6 +7,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Broker.Tests.Effects;
 
 /// <summary>Each served key has its effect after a first start, after a restart and, if it is dynamic, after a change.</summary>
+[Trait("Category", "Slow")]
 public sealed class KeyEffectTests
 {
     private static readonly KeyEffect[] Effects =
@@ -283,7 +284,6 @@ public sealed class KeyEffectTests
 
     [Theory]
     [MemberData(nameof(BrokerKeys))]
-    [Trait("Category", "Slow")]
     public void A_value_of_the_start_has_its_effect_also_after_a_restart(string key, string value)
     {
         var effect = Find(key, value);

@@ -9,6 +9,7 @@ using LogCluster.Simulation.Queues;
 namespace LogCluster.Broker.Tests.Exchanges;
 
 /// <summary>The exchange "x" with the targets "a" and "b" on one node, through the wire.</summary>
+[Trait("Category", "Slow")]
 public sealed class ExchangeTests : IDisposable
 {
     private MessageBroker _node = new();
@@ -250,7 +251,6 @@ public sealed class ExchangeTests : IDisposable
     }
 
     [Fact]
-    [Trait("Category", "Slow")]
     public void A_backlog_larger_than_every_buffer_survives_restarts()
     {
         Create(("exchange.deduplication.window.ms", "3600000"));

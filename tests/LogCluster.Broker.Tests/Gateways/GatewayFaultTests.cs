@@ -7,6 +7,7 @@ using static LogCluster.Broker.Tests.Gateways.GatewayCluster;
 namespace LogCluster.Broker.Tests.Gateways;
 
 /// <summary>A broker that is dead or hangs costs only its own partitions, and only retriable errors.</summary>
+[Trait("Category", "Slow")]
 public sealed class GatewayFaultTests
 {
     [Fact]

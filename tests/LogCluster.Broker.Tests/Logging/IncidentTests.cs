@@ -6,6 +6,7 @@ using static LogCluster.Broker.Tests.Support.Requests;
 namespace LogCluster.Broker.Tests.Logging;
 
 /// <summary>Incidents on three nodes, and what an engineer on call reads about them.</summary>
+[Trait("Category", "Slow")]
 public sealed class IncidentTests
 {
     private const int PartitionCount = 12;

@@ -7,6 +7,7 @@ using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
 
 namespace LogCluster.Broker.Tests.Registrations;
 
+[Trait("Category", "Slow")]
 public sealed class RegistryApiTests
 {
     private const string ToR = ",'references':[{'name':'R','subject':'a/r','version':1}]";

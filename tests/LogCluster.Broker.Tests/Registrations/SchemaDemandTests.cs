@@ -10,6 +10,7 @@ using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
 namespace LogCluster.Broker.Tests.Registrations;
 
 /// <summary>Topics that demand schemas.</summary>
+[Trait("Category", "Slow")]
 public sealed class SchemaDemandTests
 {
     private const string Valid = "\0\0\0\0\u0001\u0002";

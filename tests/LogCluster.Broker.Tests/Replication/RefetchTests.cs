@@ -11,6 +11,7 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Broker.Tests.Replication;
 
 /// <summary>Broker 4 misses a tombstone of a compacted topic on the brokers 2, 3 and 4 (decision 0040).</summary>
+[Trait("Category", "Slow")]
 public sealed class RefetchTests : IDisposable
 {
     private const string Deleted = "deleted=old";

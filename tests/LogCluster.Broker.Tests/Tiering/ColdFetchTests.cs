@@ -10,6 +10,7 @@ using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 namespace LogCluster.Broker.Tests.Tiering;
 
 /// <summary>What cold fetches may take of the node's memory and of the bucket.</summary>
+[Trait("Category", "Slow")]
 public sealed class ColdFetchTests
 {
     private const int PartitionCount = 20;

@@ -19,6 +19,7 @@ using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 namespace LogCluster.Broker.Tests.Tiering;
 
 /// <summary>Queues whose backlog is in the bucket, for Kafka's share consumers and for AMQP.</summary>
+[Trait("Category", "Slow")]
 public sealed class TieredQueueTests : IDisposable
 {
     private const string Queue = "work";

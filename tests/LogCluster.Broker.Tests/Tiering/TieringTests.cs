@@ -10,6 +10,7 @@ using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 namespace LogCluster.Broker.Tests.Tiering;
 
 /// <summary>What clients and operators see of a topic whose old segments are in a bucket.</summary>
+[Trait("Category", "Slow")]
 public sealed class TieringTests
 {
     /// <summary>Forty records, of which the disks keep the last segment.</summary>

@@ -7,6 +7,7 @@ using LogCluster.Storage.Tests.Support;
 namespace LogCluster.Storage.Tests.Compaction;
 
 /// <summary>Random work on compacted logs. Whatever happens, consumers must find the latest value of each key.</summary>
+[Trait("Category", "Slow")]
 public sealed class CompactionTests
 {
     [Fact]
@@ -402,7 +403,6 @@ public sealed class CompactionTests
     [InlineData(SimulatedDiskCrash.PowerLoss, 2)]
     [InlineData(SimulatedDiskCrash.PowerLoss, 3)]
     [InlineData(SimulatedDiskCrash.ProcessKill, 4)]
-    [Trait("Category", "Slow")]
     public void A_compacted_log_survives_a_crash_at_every_change_of_the_disk(SimulatedDiskCrash crash, int seed)
     {
         const int StepCount = 150;
