@@ -204,6 +204,7 @@ $(CSHARPIER):
 
 lint: $(CSHARPIER) $(NODE_MODULES) ## Check formatting and terminology; every build checks the code style
 	@dotnet test tests/LogCluster.Architecture.Tests -c Release $(if $(BUILT),--no-build) -v quiet --filter TidinessTests.Texts
+	@echo "README.md has $$(wc -c <README.md) bytes."
 	@$(CSHARPIER) check --no-msbuild-check src tests bench chaos-tests docs
 	@cd $(APP) && npm run --silent check
 	@cd tests/console && npm run --silent format -- --check && npm run --silent lint

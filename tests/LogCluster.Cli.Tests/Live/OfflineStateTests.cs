@@ -93,6 +93,7 @@ public sealed class OfflineStateTests
     ];
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task Commands_and_pages_show_what_they_can_and_name_what_is_offline()
     {
         await using var cluster = await AmqpNodes.StartAsync(

@@ -185,6 +185,7 @@ public sealed class SurvivorTests(SurvivingNode survivor) : IClassFixture<Surviv
     }
 
     [Fact]
+    [Trait("Category", "Timing")]
     public async Task A_producer_that_goes_on_is_told_of_the_missing_majority()
     {
         var clock = Stopwatch.StartNew();
