@@ -72,11 +72,11 @@ internal sealed class TestBroker : IDisposable
         {
             Limits = Limits,
             OpenS3 = _ => Bucket.Open(_machine),
-            Probe = new NodeProbe
+            Probe = ProbeOverride.Apply(new NodeProbe
             {
                 Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}"),
                 Replication = context => context with { Interleave = () => Interleave?.Invoke() },
-            },
+            }),
         };
         World.RunUntil(_machine.Run(() => Node.StartAsync("/")), Limit, "The start");
         _running = true;

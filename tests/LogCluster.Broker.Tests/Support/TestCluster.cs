@@ -130,7 +130,7 @@ internal sealed class TestCluster : IDisposable
         {
             Limits = Limits,
             OpenS3 = _ => Bucket.Open(machine),
-            Probe = new NodeProbe
+            Probe = ProbeOverride.Apply(new NodeProbe
             {
                 Replication = Replication,
                 Gateway = Gateway,
@@ -143,7 +143,7 @@ internal sealed class TestCluster : IDisposable
                     Published?.Invoke(image);
                 },
                 Failed = (domain, unit, reason) => Failures.Add($"node {id}: {domain} {unit}: {reason}"),
-            },
+            }),
         };
         _nodes[id] = (machine, node, roles);
         _killed.Remove(id);

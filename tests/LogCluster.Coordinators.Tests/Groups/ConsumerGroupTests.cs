@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Text;
+using LogCluster.Coordinators.Groups.Modern;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
@@ -8,7 +9,7 @@ namespace LogCluster.Coordinators.Tests.Groups;
 
 public sealed class ConsumerGroupTests
 {
-    private readonly GroupFixture _groups = new(new() { OffsetsRetentionMs = 60_000, RetentionCheckIntervalMs = 1_000 })
+    private GroupFixture _groups = new(new() { OffsetsRetentionMs = 60_000, RetentionCheckIntervalMs = 1_000 })
     {
         Image = MetadataImage.Empty.WithTopic("t", 4),
     };
@@ -381,5 +382,17 @@ public sealed class ConsumerGroupTests
 
         Beat(1, member);
         Assert.Equal(8, member.Owned.Count);
+    }
+
+    [Fact]
+    public void The_injected_bug_that_fences_a_retried_heartbeat_is_caught()
+    {
+        _groups = new(new() { MemberFailpoints = new FencesRetries() }) { Image = _groups.Image };
+        Assert.Throws<Xunit.Sdk.EqualException>(A_heartbeat_that_is_retried_without_its_partitions_gets_the_missed_assignment);
+    }
+
+    private sealed class FencesRetries : MemberFailpoints
+    {
+        public override bool MayRetryEpoch(bool? listsOnlyAssigned) => listsOnlyAssigned == true;
     }
 }

@@ -30,6 +30,7 @@ public static class TransactionMistakeList
         ["outcome-of-a-repeated-end-not-compared"] = OfFailpoints(new AcceptsAnyOutcome()),
         ["markers-with-the-epoch-of-the-records"] = OfFailpoints(new KeepsEpoch()),
         ["transactions-never-time-out"] = OfFailpoints(new NeverTimesOut()),
+        ["replaced-epoch-not-stored"] = OfFailpoints(new ForgetsReplacedEpoch()),
         ["last-epoch-exceeded"] = OfFailpoints(new NeverExhausted()),
         ["next-coordinator-sends-no-markers"] = OfFailpoints(new SendsMarkersOnce()),
         ["read-committed-reads-open-transactions"] = ClusterMistake.OfFailpoints(new ReadsToHighWatermark()),
@@ -156,5 +157,10 @@ public static class TransactionMistakeList
     private sealed class ExpiresPendingOffsets : GroupFailpoints
     {
         public override bool MayExpireBeside(bool hasPending) => true;
+    }
+
+    private sealed class ForgetsReplacedEpoch : TransactionFailpoints
+    {
+        public override Transaction Stored(Transaction transaction) => transaction with { ReplacedEpoch = Transaction.NoEpoch };
     }
 }

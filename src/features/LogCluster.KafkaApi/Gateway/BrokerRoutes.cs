@@ -31,7 +31,7 @@ internal static class BrokerRoutes
 
     private static async Task<ListGroupsResponse?> ListGroupsAsync(SplitCall<ListGroupsRequest, ListGroupsResponse> call)
     {
-        if (HasOfflinePartition(SystemTopic.Offsets, call.Image))
+        if (HasOfflinePartition(SystemTopic.Offsets, call.Image) && call.Node.Failpoints.RejectsPartialListings)
             return new() { ErrorCode = ErrorCode.CoordinatorNotAvailable };
         var parts = call.UnfencedBrokers().ConvertAll(call.PartFor);
         var responses = await call.GatherAsync(parts, _ => new() { ErrorCode = ErrorCode.CoordinatorNotAvailable });

@@ -13,4 +13,7 @@ public sealed record GatewayFailpoints
 
     /// <summary>Forwards share acknowledgements from a second connection. Otherwise their records are redelivered.</summary>
     public bool ForwardsAcknowledgementsWithoutSession { get; init; } = true;
+
+    /// <summary>Fails a listing while a coordinator partition has no leader. Otherwise the listing silently omits its groups.</summary>
+    public bool RejectsPartialListings { get; init; } = true;
 }

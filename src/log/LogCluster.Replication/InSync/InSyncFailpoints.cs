@@ -100,4 +100,10 @@ internal class InSyncFailpoints : DivergenceFailpoints
 
     /// <summary>A follower's high watermark is that of its leader, limited to the follower's own log end offset.</summary>
     public virtual long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => Math.Min(leaderHighWatermark, ownEndOffset);
+
+    /// <summary>
+    /// Returns whether a leader reports its high watermark as stalled. A trim then stops there instead of waiting, which could be forever:
+    /// followers with full disks rejoin the ISR only after the trim.
+    /// </summary>
+    public virtual bool IsStalled(bool hasEnoughInSync) => !hasEnoughInSync;
 }

@@ -41,4 +41,10 @@ internal class TransactionFailpoints
     /// </summary>
     public virtual bool HasTimedOut(Transaction transaction, long openMs) =>
         transaction.TimeoutMs != int.MaxValue && openMs > transaction.TimeoutMs;
+
+    /// <summary>
+    /// Returns the state that the transaction log stores, which is all of it. Without the replaced epoch, the next coordinator would fence
+    /// a producer that retries its epoch bump (KAFKA-20357).
+    /// </summary>
+    public virtual Transaction Stored(Transaction transaction) => transaction;
 }

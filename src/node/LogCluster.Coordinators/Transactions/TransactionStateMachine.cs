@@ -343,7 +343,7 @@ internal sealed class TransactionStateMachine(
     /// </summary>
     private StateRecord RecordOf(Transaction transaction) =>
         TransactionRecords.Of(
-            transaction,
+            Failpoints.Stored(transaction),
             hasTags: context.TransactionVersion > 0
                 || (transaction.ClientVersion >= Transaction.OwnEpochVersion && transaction.State != TransactionState.Empty)
         );

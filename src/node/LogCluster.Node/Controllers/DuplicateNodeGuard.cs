@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 using LogCluster.Storage.Disk;
 
@@ -27,6 +28,8 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
     /// <summary>When this process started, or found that it had lost its registration; null while it is registered.</summary>
     private long? _unregisteredSinceMs = time.MonotonicMs();
 
+    public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
+
     /// <summary>Throws <see cref="InvalidDataException"/> with the remedy if an earlier process has written the marker.</summary>
     public void RefuseIfMarked()
     {
@@ -52,7 +55,7 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
             response.HeartbeatAgeMs >= 0
                 ? sentMs - response.HeartbeatAgeMs - _unregisteredSinceMs > response.SessionTimeoutMs
                 : sentMs - _first?.MonotonicMs > 2 * Math.Max(AssumedTimeoutMsMin, sessionTimeout.TotalMilliseconds);
-        if (hasTwin)
+        if (hasTwin && Failpoints.DetectsClones)
             throw Mark();
     }
 

@@ -33,7 +33,7 @@ public sealed class IsolationCheck(NodeId self, FencingGate gate, TimeSpan sessi
     }
 
     /// <summary>Why this broker is isolated, as a sentence; null if it is not.</summary>
-    public string? Reason => HasSession ? null : _reason;
+    public string? Reason => HasSession || !runtime.Failpoints.DetectsIsolation ? null : _reason;
 
     private bool HasSession => gate.Silence <= sessionTimeout;
 

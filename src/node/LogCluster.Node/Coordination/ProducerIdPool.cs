@@ -3,6 +3,8 @@ using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
+using LogCluster.Node.Replication;
+using LogCluster.Node.Runtime;
 using LogCluster.Protocol;
 
 namespace LogCluster.Node.Coordination;
@@ -10,8 +12,7 @@ namespace LogCluster.Node.Coordination;
 /// <summary>
 /// Hands out producer ids from blocks that the controller allocates (KIP-730). No id is used twice in the life of a cluster. Thread-safe.
 /// </summary>
-/// <param name="brokerEpoch">The epoch of this broker's registration.</param>
-public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch, TimeProvider time)
+public sealed class ProducerIdPool(NodeId self, NodeReplication replication, NodeRuntime runtime)
 {
     /// <summary>The number of new producers that a prefetching pool can always serve during a controller outage.</summary>
     private const int ReserveCount = ProducerIdBlock.Size / 2;
@@ -19,7 +20,7 @@ public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch, TimeProv
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly AsyncLock _allocation = new();
-    private readonly AsyncSignal _wakes = new(time);
+    private readonly AsyncSignal _wakes = new(runtime.Time);
 
     /// <summary>The unused ids, in ascending order.</summary>
     private readonly ConcurrentQueue<long> _ids = new();
@@ -46,7 +47,7 @@ public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch, TimeProv
     /// <summary>Allocates each block before it is required. Runs until <see cref="StopPrefetching"/>.</summary>
     public async Task PrefetchAsync()
     {
-        while (!_wakes.IsClosed)
+        while (!_wakes.IsClosed && runtime.Failpoints.PrefetchesProducerIds)
         {
             var seen = _wakes.Version;
             if (await TryRefillAsync(ReserveCount))
@@ -110,7 +111,7 @@ public sealed class ProducerIdPool(NodeId self, Func<long> brokerEpoch, TimeProv
                 new AllocateProducerIdsRequest
                 {
                     BrokerId = self.Value,
-                    BrokerEpoch = brokerEpoch(),
+                    BrokerEpoch = replication.OwnEpoch,
                     FirstIdMin = firstIdMin,
                 }
             );

@@ -195,7 +195,7 @@ public sealed class ProduceService(
     {
         if (!call.IsOfClient)
             return Append(call, batch, partition, transaction);
-        if (_rejected.MustDefer(batch, partition))
+        if (_rejected.MustDefer(batch, partition) && node.Failpoints.DefersOvertakingBatches)
             return ProduceResult.Deferred;
         var result = Append(call, batch, partition, transaction);
         // A partition that has begun to verify a transaction awaits the retry itself.

@@ -3,6 +3,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Quotas;
+using LogCluster.Node.Runtime;
 
 namespace LogCluster.Node.Records;
 
@@ -11,7 +12,7 @@ namespace LogCluster.Node.Records;
 /// a check or its accounting. Thread-safe.
 /// </summary>
 /// <param name="Metrics">Null on a node that measures nothing.</param>
-/// <param name="WaitingBudget">The memory of requests that wait for long; see <see cref="Runtime.BudgetedWait"/>.</param>
+/// <param name="WaitingBudget">The memory of requests that wait for long; see <see cref="BudgetedWait"/>.</param>
 public sealed record RecordContext(
     PartitionFinder Partitions,
     Authorizer Authorizer,
@@ -22,6 +23,8 @@ public sealed record RecordContext(
     TimeProvider Time
 )
 {
+    public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
+
     /// <summary>Checks by the current ACLs whether the client may do this to the topic; null if it may. A denial is audited.</summary>
     public Fault? CheckAccess(in Client client, AclOperation operation, in TopicKey topic) =>
         Authorizer.AccessOf(client).CheckTopic(operation, topic.IsById, topic.Id, topic.Name);

@@ -27,6 +27,8 @@ public sealed record NodeRuntime(
 
     public required LimitRefusals Limits { get; init; }
 
+    public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
+
     /// <summary>The time for decisions that delete records or offsets.</summary>
     public ClusterClock Clock { get; } = new(Time);
 

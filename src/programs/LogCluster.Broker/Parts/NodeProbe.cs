@@ -69,6 +69,9 @@ internal sealed record NodeProbe
     /// <summary>Injects bugs into tiered storage.</summary>
     public TieringFailpoints Tiering { get; init; } = TieringFailpoints.None;
 
+    /// <summary>Injects bugs into the node layer.</summary>
+    public NodeFailpoints Node { get; init; } = NodeFailpoints.None;
+
     /// <summary>Injects a bug: the node deletes by its wall clock, whatever the other nodes report.</summary>
     public bool TrustsOwnClock { get; init; }
 

@@ -32,7 +32,7 @@ internal sealed class NodeTransactions : CoordinatorContext, ITransactionContext
         (_node, _logger) = (node, runtime.Logging.Of(LogArea.Transactions));
         _markerRouter = new LeaderRouter(node.Self, "markers", RequestTimeout, node.Replication, runtime);
         _verificationRouter = new LeaderRouter(node.Self, "transactions", RequestTimeout, node.Replication, runtime);
-        ProducerIds = new ProducerIdPool(node.Self, () => node.Replication.OwnEpoch, runtime.Time);
+        ProducerIds = new ProducerIdPool(node.Self, node.Replication, runtime);
         Markers = new MarkerWriter(node.Partitions, groups);
         var sender = node.Probe.Markers(new MarkerSender(Markers, _markerRouter, runtime.Failures));
         var settings = node.Probe.Transactions(TransactionSettings.From(node.Config));

@@ -12,7 +12,7 @@ internal static class ConsumerHeartbeats
     public static ConsumerGroupHeartbeatResponse Decide(Group? found, ConsumerHeartbeat heartbeat, GroupDecisionBuilder decision)
     {
         var request = heartbeat.Request;
-        var fault = request.MemberEpoch == ModernMember.JoinEpoch ? Admit(found, request, decision) : Check(found, heartbeat);
+        var fault = request.MemberEpoch == ModernMember.JoinEpoch ? Admit(found, request, decision) : Check(found, heartbeat, decision);
         if (fault is not null)
             return Rejected(fault);
         var group = (ConsumerGroup)decision.Table.Find(request.GroupId)!.Group!;
@@ -112,11 +112,11 @@ internal static class ConsumerHeartbeats
         return fault;
     }
 
-    private static Fault? Check(Group? found, ConsumerHeartbeat heartbeat)
+    private static Fault? Check(Group? found, ConsumerHeartbeat heartbeat, GroupDecisionBuilder decision)
     {
         var request = heartbeat.Request;
         return found is ConsumerGroup group
-            ? group.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned)
+            ? group.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned, decision)
             : Membership.NoGroup(request.GroupId, found, ConsumerGroup.TypeName, request.MemberEpoch);
     }
 }

@@ -50,4 +50,10 @@ internal class MemberFailpoints
     /// Returns whether to resend an unchanged assignment. A full request follows an error, so the member may have missed it.
     /// </summary>
     public virtual bool RepeatsAssignment(bool isFullRequest) => isFullRequest;
+
+    /// <summary>
+    /// Returns whether a heartbeat may use the member's previous epoch, because it claims only assigned partitions. An omitted list (null)
+    /// is unchanged, and the member got its epoch only after it had revoked what it lost.
+    /// </summary>
+    public virtual bool MayRetryEpoch(bool? listsOnlyAssigned) => listsOnlyAssigned != false;
 }

@@ -71,13 +71,12 @@ internal static class Reconciliation
         }
 
         /// <summary>Validates the identity and epoch of a heartbeat other than a join. Returns the error, or null if it is valid.</summary>
-        public Fault? CheckHeartbeat(string memberId, string? instanceId, int epoch, ValueSet<T>? reported)
+        public Fault? CheckHeartbeat(string memberId, string? instanceId, int epoch, ValueSet<T>? reported, GroupDecisionBuilder decision)
         {
             if (group.CheckIdentity(memberId, instanceId) is { } fault)
                 return fault;
             var member = group.Find(memberId)!;
-            // An omitted list is unchanged, and the member got its epoch only after it had revoked what it lost.
-            return epoch < 0 ? null : member.CheckEpoch(epoch, reported?.All(MayOwn) != false);
+            return epoch < 0 ? null : member.CheckEpoch(epoch, decision.Settings.MemberFailpoints.MayRetryEpoch(reported?.All(MayOwn)));
 
             // The member may have missed the response that promoted its standby task.
             bool MayOwn(T item) =>

@@ -19,7 +19,7 @@ internal static class StreamsHeartbeats
         var fault = found switch
         {
             _ when heartbeat.Topology is { } topology => Admit(found, request, topology, decision),
-            StreamsGroup known => known.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned)
+            StreamsGroup known => known.CheckHeartbeat(request.MemberId, request.InstanceId, request.MemberEpoch, heartbeat.Owned, decision)
                 ?? CheckTasks(known, heartbeat, decision.Image),
             _ => Membership.NoGroup(request.GroupId, found, StreamsGroup.TypeName, request.MemberEpoch),
         };

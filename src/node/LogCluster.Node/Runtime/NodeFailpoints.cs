@@ -1,0 +1,25 @@
+namespace LogCluster.Node.Runtime;
+
+/// <summary>Switches that inject bugs and delays into a node. Only tests change them, to prove that their checks detect each bug.</summary>
+public sealed record NodeFailpoints
+{
+    public static readonly NodeFailpoints None = new();
+
+    /// <summary>Refuses to run beside a live broker with the same id. Otherwise a cloned disk replaces its original.</summary>
+    public bool DetectsClones { get; init; } = true;
+
+    /// <summary>Fails the readiness probe during a network partition. Otherwise load balancers send clients to a fenced broker.</summary>
+    public bool DetectsIsolation { get; init; } = true;
+
+    /// <summary>Defers the batches behind a producer's rejected first batch. Otherwise its retry is out of order.</summary>
+    public bool DefersOvertakingBatches { get; init; } = true;
+
+    /// <summary>Allocates producer ids in advance. Otherwise the first producer waits for the controller.</summary>
+    public bool PrefetchesProducerIds { get; init; } = true;
+
+    /// <summary>Checks a consumer's last fetched epoch. Otherwise it skips the records that replaced a truncated tail.</summary>
+    public bool ReportsDivergence { get; init; } = true;
+
+    /// <summary>Runs just before a woken replica fetcher reads its signal, where another thread may complete the fetch.</summary>
+    public Action? InterleaveFetcher { get; init; }
+}
