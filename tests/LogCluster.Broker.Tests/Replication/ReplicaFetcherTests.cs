@@ -1,3 +1,4 @@
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Node.Replication;
@@ -52,6 +53,28 @@ public sealed class ReplicaFetcherTests
 
         await time.Waited.Task.WaitAsync(TimeSpan.FromSeconds(30));
         await fetcher.StopAsync();
+    }
+
+    [Fact]
+    public void A_response_that_arrives_while_the_fetcher_handles_another_wakeup_is_not_lost()
+    {
+        Action? preempt = null;
+        using var probe = new ProbeOverride(usual => usual with { Node = new() { InterleaveFetcher = () => preempt?.Invoke() } });
+        using var trial = new Trial([1, 2], [("min.insync.replicas", "2")]);
+        var cluster = trial.Cluster;
+        cluster.Run(() => trial.PutAsync());
+
+        // The new partition causes two overlapping fetches. After each wakeup, the thread stands still until the long poll has ended.
+        preempt = () => cluster.World.RunFor(TimeSpan.FromSeconds(1));
+        cluster.Run(1, async connection =>
+        {
+            var request = Requests.CreateTopic("other", partitions: -1);
+            (request.Topics[0].ReplicationFactor, request.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1, 2] }]);
+            await connection.CallAsync(request, Requests.CreateTopicsVersion);
+            await trial.WaitAsync(10);
+            preempt = null;
+            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(Trial.Topic, Batches.Of("a"))).ErrorCode);
+        });
     }
 
     private static SimulatedDisk NewDisk()

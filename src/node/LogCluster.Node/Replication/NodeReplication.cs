@@ -51,7 +51,7 @@ public sealed class NodeReplication : IDisposable
         _isrEvents = new IsrEvents(_brokers, _time, _logger);
         Quotas = new ReplicationQuotas(config, _time);
         Moves = new DirectoryMoves(self, directories, _assignments, _brokers, Quotas.Moves, _time, runtime.Logging.Of(LogArea.Storage));
-        var fetching = FetcherSettings.From(config);
+        var fetching = FetcherSettings.From(config) with { Interleave = runtime.Failpoints.InterleaveFetcher };
         _listener = fetching.Listener;
         _recovery = new ReplicaRecovery(
             self,

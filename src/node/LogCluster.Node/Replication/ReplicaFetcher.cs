@@ -238,9 +238,11 @@ internal sealed partial class ReplicaFetcher(
         while (!_session.IsFull)
         {
             await _wakes.WaitAsync(wakes, pause);
+            settings.Interleave?.Invoke();
+            // Read the version before the check. Otherwise a response that arrives between both would never wake this loop.
+            wakes = _wakes.Version;
             if (_isStopping || underWay.IsAnswered)
                 break;
-            wakes = _wakes.Version;
             ApplyAssignments();
             pause = UpdateSession(onlyNew: true);
             if (_session.HasChanges)
