@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 
 namespace LogCluster.Broker.Tests.Producing;
@@ -29,6 +30,23 @@ public sealed class ProducerIdTests
                     Assert.True(ids.Add(response.ProducerId));
                 }
             }
+        });
+    }
+
+    [Fact]
+    public void A_broker_that_missed_a_restore_discards_its_prefetched_ids()
+    {
+        const long FirstUnusedId = 1_000_000 + MetadataImageRecords.ProducerIdLeap;
+        using var cluster = TestCluster.Combined(3);
+        cluster.World.RunFor(TimeSpan.FromSeconds(2));
+        var pool = cluster.Node(1).Replicas!.Transactions.ProducerIds;
+        _ = cluster.Machine(1).Run(() => pool.TrySkipToAsync(FirstUnusedId));
+        cluster.World.RunFor(TimeSpan.FromSeconds(2));
+
+        cluster.Run(2, async connection =>
+        {
+            var response = await connection.CallAsync(new InitProducerIdRequest { TransactionalId = null }, 1);
+            Assert.InRange(response.ProducerId, FirstUnusedId, long.MaxValue);
         });
     }
 }

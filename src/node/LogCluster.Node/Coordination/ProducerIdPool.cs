@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
@@ -33,7 +34,7 @@ public sealed class ProducerIdPool(NodeId self, NodeReplication replication, Nod
     public async ValueTask<long?> TryNextAsync()
     {
         long id;
-        while (!_ids.TryDequeue(out id))
+        while (!_ids.TryDequeue(out id) || WasSkipped(id))
         {
             if (!await TryRefillAsync(countMin: 1))
                 return null;
@@ -74,6 +75,11 @@ public sealed class ProducerIdPool(NodeId self, NodeReplication replication, Nod
         Add(block);
         return block.FirstId >= firstIdMin;
     }
+
+    /// <summary>
+    /// Returns whether a restore has skipped past this id while this broker was unreachable. The restored records may contain the id.
+    /// </summary>
+    private bool WasSkipped(long id) => replication.Image.NextProducerId - id > MetadataImageRecords.ProducerIdLeap;
 
     private async Task<bool> TryRefillAsync(int countMin)
     {
