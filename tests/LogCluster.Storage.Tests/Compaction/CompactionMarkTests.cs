@@ -87,6 +87,20 @@ public sealed class CompactionMarkTests
             Assert.Equal(3, directories.Find(Name)!.Marks.Current.EndOffset);
     }
 
+    [Fact]
+    public void A_refetch_is_cancelled_if_another_binary_has_continued_the_log()
+    {
+        var disk = new SimulatedDisk(1);
+        using (var directories = Prepare(disk))
+        {
+            directories.Find(Name)!.Marks.RequireRefetch();
+            Append(directories.Find(Name)!, "key", "after a rollback");
+        }
+
+        using (var directories = Open(disk))
+            Assert.False(directories.Find(Name)!.Marks.RequiresRefetch);
+    }
+
     private static void CrashAtEachStep(Action<LogDirectorySet> change, Action<PartitionLog> check)
     {
         for (var (step, hasCrashed) = (1, true); hasCrashed; step++)

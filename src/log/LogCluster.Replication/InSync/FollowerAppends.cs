@@ -166,9 +166,9 @@ public sealed class FollowerAppends
         _context.RefetchChanged?.Invoke(_partition);
     }
 
-    private void RequireRefetch()
+    private void RequireRefetch(long? truncationOffset = null)
     {
-        Log.Marks.RequireRefetch();
+        Log.Marks.RequireRefetch(truncationOffset);
         _context.RefetchChanged?.Invoke(_partition);
     }
 
@@ -198,7 +198,7 @@ public sealed class FollowerAppends
         if (isSaved)
             TruncatedRecords.Save(Log, offset);
         if (_removals.UndoesCompaction(offset))
-            RequireRefetch();
+            RequireRefetch(offset);
         Log.TruncateTo(offset, _context.WallClockMs);
         var lost = _core.OnTruncated(Log.LogEndOffset);
         _partition.PublishHighWatermark();

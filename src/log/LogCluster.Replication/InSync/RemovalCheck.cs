@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Records;
 using LogCluster.Storage;
 using LogCluster.Storage.Checkpoints;
@@ -27,6 +28,7 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     /// <summary>Returns whether the follower may append these batches. Throws <see cref="IOException"/>.</summary>
     public bool TryAdmit(in FetchedPartition response, ReadOnlySpan<byte> batches)
     {
+        Invariant.Check(!batches.IsEmpty && !log.Marks.RequiresRefetch);
         // A tiered log is not compacted, and a replacement could not start behind its remote part.
         if (log.Config.IsTiered)
             return true;
@@ -37,7 +39,11 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     }
 
     /// <summary>Records that the log had all committed records at this wall clock time.</summary>
-    public void OnCaughtUp(long wallClockMs) => (_caughtUpMs, _isFirstCopy) = (wallClockMs, false);
+    public void OnCaughtUp(long wallClockMs)
+    {
+        Invariant.Check(!log.Marks.IsPartialCopy);
+        (_caughtUpMs, _isFirstCopy) = (wallClockMs, false);
+    }
 
     /// <summary>
     /// Returns whether a truncation removes records for which compaction may have removed older ones. The leader still serves those older

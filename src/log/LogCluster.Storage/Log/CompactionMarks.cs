@@ -10,13 +10,17 @@ public sealed class CompactionMarks
 {
     private readonly LocalLog _log;
     private long _lastId;
-    private volatile bool _requiresRefetch;
+
+    /// <summary>The log end offset at which the log stopped fetching to await its replacement; 0 without a refetch.</summary>
+    private long _refetchOffset;
 
     internal CompactionMarks(LocalLog log, bool hasFile, long idBase)
     {
         (_log, _lastId) = (log, idBase);
-        var stored = hasFile ? CompactionMarkFile.Read(log.Files.Disk, log.Files.Directory) : (CompactionMark.None, false);
-        (var mark, _requiresRefetch) = stored ?? (Create(log.View.LogEndOffset), false);
+        var stored = hasFile ? CompactionMarkFile.Read(log.Files.Disk, log.Files.Directory) : (CompactionMark.None, 0);
+        var (mark, refetchOffset) = stored ?? (Create(log.View.LogEndOffset), 0);
+        // If Kafka or 0.11.0 has continued the log, the replica may be in the ELR, where a shorter replacement would lose records.
+        _refetchOffset = log.View.LogEndOffset > refetchOffset ? 0 : refetchOffset;
         // Kafka or 0.11.0 may have compacted the log since the file was written.
         log.SetMark(log.CompactedOffset > mark.EndOffset ? Create(log.CompactedOffset.Value) : mark);
     }
@@ -24,18 +28,25 @@ public sealed class CompactionMarks
     public CompactionMark Current => _log.View.Mark;
 
     /// <summary>Whether the log may contradict its leader's, so that a new copy must replace it.</summary>
-    public bool RequiresRefetch => _requiresRefetch;
+    public bool RequiresRefetch => Volatile.Read(ref _refetchOffset) > 0;
 
     /// <summary>Whether the log ends below its mark, because it is an unfinished copy of a compacted log.</summary>
     public bool IsPartialCopy => _log.View is var view && view.LogEndOffset < view.Mark.EndOffset;
 
     /// <summary>Adopts the compaction mark of the source log that this log replicates.</summary>
-    public void Adopt(CompactionMark mark) => Store(mark, requiresRefetch: null);
+    public void Adopt(CompactionMark mark) => Store(mark, refetchOffset: null);
 
     /// <summary>Sets a mark with a new id, which no other log has.</summary>
     public void Renew(long endOffset) => Adopt(Create(endOffset));
 
-    public void RequireRefetch() => Store(mark: null, requiresRefetch: true);
+    /// <summary>Records that a new copy must replace this log, which must not be empty.</summary>
+    /// <param name="truncationOffset">The offset to which the caller is about to truncate the log, if any.</param>
+    public void RequireRefetch(long? truncationOffset = null)
+    {
+        var endOffset = truncationOffset ?? _log.View.LogEndOffset;
+        Invariant.Check(endOffset > 0);
+        Store(mark: null, endOffset);
+    }
 
     /// <summary>
     /// Makes the log authoritative, because its replica was elected. Only an unclean election changes anything here. The change takes
@@ -44,40 +55,40 @@ public sealed class CompactionMarks
     internal void OnElected()
     {
         Invariant.Check(_log.Sync.IsHeldByCurrentThread);
-        if (!_requiresRefetch && !IsPartialCopy)
+        if (!RequiresRefetch && !IsPartialCopy)
             return;
-        _requiresRefetch = false;
+        _refetchOffset = 0;
         _log.SetMark(Create(Math.Min(Current.EndOffset, _log.View.LogEndOffset)));
-        Write(Current, requiresRefetch: false);
+        Write(Current, refetchOffset: 0);
     }
 
-    internal void CopyFrom(CompactionMarks other) => Store(other.Current, other.RequiresRefetch);
+    internal void CopyFrom(CompactionMarks other) => Store(other.Current, other._refetchOffset);
 
     /// <summary>Writes the mark for removals below this offset. The caller publishes it together with the compacted segment.</summary>
     internal CompactionMark PrepareRemoval(long endOffset)
     {
         var mark = Create(Math.Max(endOffset, Current.EndOffset));
-        Write(mark, _requiresRefetch);
+        Write(mark, _refetchOffset);
         return mark;
     }
 
     private CompactionMark Create(long endOffset) => new(endOffset, Interlocked.Increment(ref _lastId));
 
-    /// <summary>Persists the mark and the refetch flag. A null argument leaves its value unchanged.</summary>
-    private void Store(CompactionMark? mark, bool? requiresRefetch)
+    /// <summary>Persists the mark and the refetch offset. A null argument leaves its value unchanged.</summary>
+    private void Store(CompactionMark? mark, long? refetchOffset)
     {
         lock (_log.Sync)
         {
-            var next = (Mark: mark ?? Current, RequiresRefetch: requiresRefetch ?? _requiresRefetch);
-            if (next == (Current, _requiresRefetch))
+            var next = (Mark: mark ?? Current, RefetchOffset: refetchOffset ?? _refetchOffset);
+            if (next == (Current, _refetchOffset))
                 return;
             _log.CheckUsable();
-            Write(next.Mark, next.RequiresRefetch);
-            _requiresRefetch = next.RequiresRefetch;
+            Write(next.Mark, next.RefetchOffset);
+            _refetchOffset = next.RefetchOffset;
             _log.SetMark(next.Mark);
         }
     }
 
-    private void Write(CompactionMark mark, bool requiresRefetch) =>
-        CompactionMarkFile.Write(_log.Files.Disk, _log.Files.Directory, mark, requiresRefetch);
+    private void Write(CompactionMark mark, long refetchOffset) =>
+        CompactionMarkFile.Write(_log.Files.Disk, _log.Files.Directory, mark, refetchOffset);
 }
