@@ -218,6 +218,16 @@ groups:
           description: "A queue is at its limit, or temporary queues are out of memory. A publisher without confirms loses these messages."
           command: "logctl queues list"
 
+      - alert: LogClusterClockUntrusted
+        expr: logcluster_clock_untrusted > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has suspended time-based retention and compaction, because other nodes do not confirm its clock"
+          description: "Synchronize the clocks with NTP, or start the other nodes. Until then, the disks of this broker keep filling."
+          command: "logctl health"
+
       - alert: LogClusterListenerCertificateExpiring
         expr: logcluster_certificate_expiration_timestamp_seconds < time() + 7 * 86400
         for: 15m

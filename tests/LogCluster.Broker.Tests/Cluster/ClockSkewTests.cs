@@ -24,12 +24,8 @@ public sealed class ClockSkewTests
         var cluster = trial.Cluster;
         cluster.Run(1, async connection =>
         {
-            var offsets = Requests.CreateTopic("__consumer_offsets", partitions: -1);
-            (offsets.Topics[0].ReplicationFactor, offsets.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1] }]);
-            await connection.CallAsync(offsets, Requests.CreateTopicsVersion);
-            await trial.WaitAsync(3);
-            await trial.PutAsync();
-            await connection.CallAsync(new OffsetCommitRequest { GroupId = "g", Topics = [new() { Name = "t", Partitions = [new()] }] }, 8);
+await CreateOffsetsTopicAsync(trial, connection);
+await WriteAndCommitAsync(trial, connection);
         });
 
         trial.Machine.ClockSkew = Month;
@@ -123,4 +119,52 @@ public sealed class ClockSkewTests
             Assert.Null(await channel.GetAsync("jobs"));
         });
     }
+
+    [Fact]
+    public void Records_and_offsets_that_a_slow_clock_has_stored_survive_its_correction()
+    {
+        using var trial = new Trial([1, 2], [("offsets.retention.check.interval.ms", "500")], ("message.timestamp.type", "LogAppendTime"));
+        trial.Cluster.Run(1, async connection =>
+        {
+            await CreateOffsetsTopicAsync(trial, connection);
+            trial.Machine.ClockSkew = -Month;
+            await WriteAndCommitAsync(trial, connection);
+            trial.Machine.ClockSkew = TimeSpan.Zero;
+            await trial.WaitAsync(6);
+            Assert.Equal(0, (await trial.FetchAsync(1)).LogStartOffset);
+            Assert.Single(await connection.CommittedAsync("g"));
+        });
+    }
+
+    [Fact]
+    public void A_message_that_a_slow_clock_has_stored_gets_its_whole_TTL()
+    {
+        using var cluster = AmqpNodes.Three();
+        cluster.RunAmqp(1, async channel =>
+        {
+            await channel.DeclareAsync("jobs", new() { ["x-message-ttl"] = 60_000 });
+            for (var id = 1; id <= 3; id++)
+            {
+                await cluster.Delay(TimeSpan.FromSeconds(3));
+                cluster.Machine(id).ClockSkew = -Month;
+                await channel.FillAsync("jobs", "a");
+                cluster.Machine(id).ClockSkew = TimeSpan.Zero;
+                Assert.NotNull(await channel.GetAsync("jobs", noAck: true));
+            }
+        });
+    }
+
+    private static async Task CreateOffsetsTopicAsync(Trial trial, TestConnection connection)
+{
+            var offsets = Requests.CreateTopic("__consumer_offsets", partitions: -1);
+            (offsets.Topics[0].ReplicationFactor, offsets.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1] }]);
+            await connection.CallAsync(offsets, Requests.CreateTopicsVersion);
+            await trial.WaitAsync(3);
+}
+
+    private static async Task WriteAndCommitAsync(Trial trial, TestConnection connection)
+{
+            await trial.PutAsync();
+            await connection.CallAsync(new OffsetCommitRequest { GroupId = "g", Topics = [new() { Name = "t", Partitions = [new()] }] }, 8);
+}
 }

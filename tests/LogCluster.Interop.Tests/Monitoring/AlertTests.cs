@@ -79,7 +79,7 @@ public sealed partial class AlertTests
             AlertName()
                 .Matches(rules)
                 .Select(alert => alert.Groups["name"].Value)
-                .Except([OfListener, "LogClusterBackupLate"])
+                .Except([OfListener, "LogClusterBackupLate", "LogClusterClockUntrusted"])
                 .Where(name => !name.StartsWith(GroupIncidentTests.AlertPrefix, StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterAmqp", StringComparison.Ordinal))
                 .Where(name => !name.StartsWith("LogClusterBucket", StringComparison.Ordinal))

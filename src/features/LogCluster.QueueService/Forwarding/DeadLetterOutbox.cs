@@ -398,7 +398,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     private List<OutgoingRecord> RecordsOf(List<AmqpMessage> messages, AmqpQueue target) =>
         [
             .. messages.Zip(state.Offsets, (message, offset) =>
-                MessageRecords.ToRecord(message, target, Node.Runtime.WallClockMs, router.OriginOf(offset))
+                MessageRecords.ToRecord(message, target, Node.Runtime.TimestampMs, router.OriginOf(offset))
             ),
         ];
 

@@ -413,7 +413,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
                 ProducerEpoch = 0,
                 BaseSequence = sequence,
             };
-            var wallClockMs = Node.Runtime.WallClockMs;
+            var wallClockMs = Node.Runtime.TimestampMs;
             var headers = new List<RecordHeader>();
             foreach (var publication in batch)
                 MessageRecords.Append(builder, publication, Queue, wallClockMs, headers);

@@ -159,7 +159,7 @@ internal sealed class CommitWriter(
                 BaseSequence = sequence,
                 IsTransactional = id is not null,
             };
-            var (wallClockMs, headers) = (node.Runtime.WallClockMs, new List<RecordHeader>());
+            var (wallClockMs, headers) = (node.Runtime.TimestampMs, new List<RecordHeader>());
             batch.ForEach(send => MessageRecords.AppendCopy(builder, send.Message, send.Queue, wallClockMs, headers));
             var forwards = (topology.OptionsOf(queue.Id) ?? queue.Options).Declaration.RoutesDeadLetters;
             return await node.Writes.WriteAsNodeAsync(

@@ -75,7 +75,7 @@ public sealed class LeaderAppends
             return ProduceResult.Refused(ErrorCode.KafkaStorageError, "The log of this partition has failed.");
         }
 
-        var (validation, wallClockMs) = (_partition.Settings.Validation, _context.WallClockMs);
+        var (validation, wallClockMs) = (_partition.Settings.Validation, _context.TimestampOf(_context.WallClockMs));
         if (!writer.IsLocal || validation.ReadsValues)
             writer.Deferred?.CopyIn();
         using var batch = RecordBatchValidator.Validate(

@@ -31,6 +31,9 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     /// </summary>
     public Action<Partition>? RefetchChanged { get; init; }
 
+    /// <summary>Corrects the wall clock time with which a leader validates and sets record timestamps. Must be fast.</summary>
+    public Func<long, long> TimestampOf { get; init; } = wallClockMs => wallClockMs;
+
     /// <summary>Whether the partition is a <see cref="FollowerAppends.Replacement"/>.</summary>
     internal bool IsReplacement { get; init; }
 

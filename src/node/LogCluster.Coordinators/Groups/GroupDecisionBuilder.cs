@@ -46,6 +46,9 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
 
     public long WallClockMs => Timers.WallClockMs;
 
+    /// <summary>The time to store with committed offsets and group states, from which their retention counts.</summary>
+    public long TimestampMs => Context.TimestampOf(WallClockMs);
+
     /// <summary>Adds a record to the decision. Throws <see cref="DecisionTooLargeException"/> when the command writes too much.</summary>
     public void Write(StateRecord record)
     {

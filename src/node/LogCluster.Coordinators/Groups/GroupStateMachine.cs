@@ -195,7 +195,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         var decision = DecisionFor(_table.Find(groupId));
         foreach (var one in positions)
         {
-            var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.WallClockMs, null, one.TopicId);
+            var offset = new CommittedOffset(one.Offset, LeaderEpoch.None, one.Metadata, decision.TimestampMs, null, one.TopicId);
             decision.Write(GroupRecords.Offset(groupId, one.Partition.Topic, one.Partition.Partition, offset));
         }
 

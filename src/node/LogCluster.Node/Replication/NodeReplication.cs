@@ -20,6 +20,7 @@ namespace LogCluster.Node.Replication;
 /// </summary>
 public sealed class NodeReplication : IDisposable
 {
+    private readonly ClusterClock _clock;
     private readonly ImageBrokers _brokers;
     private readonly string _listener;
     private readonly ReplicaFetchers _fetchers;
@@ -43,6 +44,7 @@ public sealed class NodeReplication : IDisposable
     {
         _self = self;
         _time = runtime.Time;
+        _clock = runtime.Clock;
         _loops = runtime.Loops;
         _logger = runtime.Logging.Of(LogArea.Replication);
         _lagMax = NodeConfig.ForTimer(config.ReplicaLagTimeMax);
@@ -84,6 +86,7 @@ public sealed class NodeReplication : IDisposable
         new(_self, _time, _brokers)
         {
             ReplicaLagMsMax = (long)_lagMax.TotalMilliseconds,
+            TimestampOf = _clock.TimestampOf,
             Changed = changed,
             Proposed = partition => _changes?.Submit(partition),
             ReplicaFailed = _recovery.ReportFailure,

@@ -42,6 +42,17 @@ public sealed class ClusterClock(TimeProvider time)
         }
     }
 
+    /// <summary>
+    /// Returns the timestamp to store for a wall clock time that the caller has just read. If the wall clock is behind, that is the
+    /// cluster's time. Otherwise the new data would look expired to the other replicas, and here once the clock is corrected.
+    /// </summary>
+    public long TimestampOf(long wallClockMs)
+    {
+        var estimate = _estimate;
+        var clusterMs = time.MonotonicMs() + estimate.OffsetMs;
+        return clusterMs - wallClockMs > SkewMsMax && estimate.IsConfirmed && !IsAlone() ? clusterMs : wallClockMs;
+    }
+
     /// <summary>Whether data may be deleted by a wall clock time that the caller has just read.</summary>
     public bool Trusts(long wallClockMs) =>
         (_estimate is { IsConfirmed: true } estimate && Agree(wallClockMs - time.MonotonicMs(), estimate.OffsetMs)) || IsAlone();

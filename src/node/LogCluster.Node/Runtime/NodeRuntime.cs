@@ -44,6 +44,9 @@ public sealed record NodeRuntime(
     /// <summary>The current wall-clock time in Unix milliseconds.</summary>
     public long WallClockMs => Time.WallClockMs();
 
+    /// <summary>The timestamp for new records; see <see cref="ClusterClock.TimestampOf"/>.</summary>
+    public long TimestampMs => Clock.TimestampOf(WallClockMs);
+
     /// <summary>Creates a random number generator for a single owner, because generators are not thread-safe.</summary>
     public Random OwnRandom() => new(Random.Next());
 

@@ -31,7 +31,7 @@ internal static class Rebalances
             Syncs.Interrupt(group, ErrorCode.RebalanceInProgress, decision);
         Syncs.StopWaitingForSyncs(group);
         var isInitial = group.State == ClassicGroupState.Empty;
-        group.MoveTo(ClassicGroupState.PreparingRebalance, decision.WallClockMs);
+        group.MoveTo(ClassicGroupState.PreparingRebalance, decision.TimestampMs);
         if (isInitial)
         {
             var delayMs = decision.Settings.InitialRebalanceDelayMs;
@@ -150,7 +150,7 @@ internal static class Rebalances
         group.Generation = decision.Failpoints.NextGeneration(group.Generation);
         group.Protocol = null;
         group.LeaderId = null;
-        decision.Write(GroupRecords.Group(group, decision.WallClockMs, _ => default));
+        decision.Write(GroupRecords.Group(group, decision.TimestampMs, _ => default));
         Report(group, decision);
     }
 
@@ -163,7 +163,7 @@ internal static class Rebalances
         group.Generation = decision.Failpoints.NextGeneration(group.Generation);
         group.Protocol = ProtocolSelection.Select(group.Members);
         group.SubscribedTopics = GroupSubscriptions.TopicsOf(group);
-        group.MoveTo(ClassicGroupState.CompletingRebalance, decision.WallClockMs);
+        group.MoveTo(ClassicGroupState.CompletingRebalance, decision.TimestampMs);
         foreach (var member in group.Members)
         {
             PendingRequests.ReplyToJoin(member, JoinReplies.Accepted(group, member.Id), decision);

@@ -98,13 +98,14 @@ internal static class OffsetCommits
         if (metadata.Length > decision.Settings.OffsetMetadataLengthMax)
             return ErrorCode.OffsetMetadataTooLarge;
         // An unlimited retention would overflow to a time in the past.
-        var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - decision.WallClockMs);
-        long? expireMs = retentionMs == NoRetention ? null : decision.WallClockMs + retentionMs;
+        var timestampMs = decision.TimestampMs;
+        var retentionMs = Math.Min(request.RetentionTimeMs, long.MaxValue - timestampMs);
+        long? expireMs = retentionMs == NoRetention ? null : timestampMs + retentionMs;
         var offset = new CommittedOffset(
             partition.CommittedOffset,
             new LeaderEpoch(partition.CommittedLeaderEpoch),
             metadata,
-            decision.WallClockMs,
+            timestampMs,
             expireMs,
             topic.TopicId
         )

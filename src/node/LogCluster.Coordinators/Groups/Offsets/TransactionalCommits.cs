@@ -68,7 +68,7 @@ internal static class TransactionalCommits
             partition.CommittedOffset,
             new LeaderEpoch(partition.CommittedLeaderEpoch),
             metadata,
-            decision.WallClockMs,
+            decision.TimestampMs,
             null,
             topicIdOf(topic)
         );
