@@ -94,6 +94,24 @@ public sealed class TransactionTests
         AssertStillAborted(test);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_transaction_without_its_marker_and_index_is_not_served_as_committed(bool isTruncated)
+    {
+        var test = isTruncated ? WithLostMarker() : WithLostMarker((file, markerAt) => file.Write(markerAt + 70, [0x55]));
+        test.Disk.DeleteFile(Path.ChangeExtension(test.Log.View.FileOf(0), ".txnindex"));
+        test.CrashAndReopen(SimulatedDiskCrash.ProcessKill);
+        for (var start = 0; start < 3; start++)
+        {
+            Assert.Equal(new UnknownOutcomes(0, 1), test.Log.UnknownOutcomes);
+            Assert.Equal(ErrorCode.CorruptMessage, test.Log.ReadChecked(0, 1, committedOnly: true).Error);
+            test.Log.ReadChecked(0, 1).Slice!.Dispose();
+            test.Log.ReadChecked(2, 1, committedOnly: true).Slice!.Dispose();
+            test.Reopen();
+        }
+    }
+
     private static TestLog WithLostMarker() => WithLostMarker((file, markerAt) => file.SetLength(markerAt + 10));
 
     private static TestLog WithLostMarker(Action<IDiskFile, long> damage)

@@ -25,7 +25,7 @@ public readonly record struct CompactionRange(long FirstDirtyOffset, long EndOff
     {
         var truncations = log.Swaps.Truncations;
         var (view, config, compactedOffset) = (log.View, log.Config, log.CompactedOffset ?? 0);
-        if (!config.Compacts || !log.IsUsable || log.IsMoving || log.Marks.RequiresRefetch)
+        if (!config.Compacts || !log.IsUsable || log.IsMoving || log.Marks.RequiresRefetch || log.UnknownOutcomes is not null)
             return null;
         var stableOffset = Math.Min(view.LastStableOffset(highWatermark), log.RecoveryPoint);
         var firstDirty = Math.Max(compactedOffset, view.BaseOffset);

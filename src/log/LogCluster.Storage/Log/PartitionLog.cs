@@ -113,6 +113,10 @@ public sealed class PartitionLog : IDisposable
 
     public LogRecoveryReport RecoveryReport { get; }
 
+    /// <summary>The transactions whose outcome this replica has lost; null if there are none, or their records have been deleted.</summary>
+    public UnknownOutcomes? UnknownOutcomes =>
+        RecoveryReport.UnknownOutcomes is { } unknown && unknown.DamagedOffset > LogStartOffset ? unknown : null;
+
     /// <summary>A consistent snapshot of the log's current offsets and segments.</summary>
     public LogView View => _local.View;
 

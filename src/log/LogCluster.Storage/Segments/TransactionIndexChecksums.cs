@@ -11,6 +11,11 @@ internal sealed class TransactionIndexChecksums
 {
     public const string FileName = "txnindex-checksums";
 
+    /// <summary>A stored checksum that matches no index.</summary>
+    private const long Invalid = -1;
+
+    /// <summary>The base offsets of the segments whose rebuilt index may lack entries.</summary>
+    private readonly SortedSet<long> _incomplete = [];
     private readonly IDisk _disk;
     private readonly string _path;
 
@@ -33,28 +38,44 @@ internal sealed class TransactionIndexChecksums
     /// <summary>
     /// True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.
     /// </summary>
-    public bool MatchesOrIsUnknown(LogSegment segment)
+    public bool MatchesOrIsUnknown(LogSegment segment) => MatchesOrIsUnknown(segment.BaseOffset, segment.Transactions.Checksum);
+
+    /// <summary>True if the index of the segment at this base offset had this checksum, or if none is stored.</summary>
+    public bool MatchesOrIsUnknown(long baseOffset, uint checksum) => !_stored.TryGetValue(baseOffset, out var stored) || stored == checksum;
+
+    /// <summary>
+    /// Durably records that a segment's index may lack entries, so that every startup scans the segment again. Throws
+    /// <see cref="IOException"/>.
+    /// </summary>
+    public void Invalidate(long baseOffset)
     {
-        var checksum = segment.Transactions.Checksum;
-        return !_stored.TryGetValue(segment.BaseOffset, out var stored) || stored == checksum;
+        _incomplete.Add(baseOffset);
+        if (_stored.GetValueOrDefault(baseOffset) != Invalid)
+            Store(new(_stored) { [baseOffset] = Invalid });
     }
 
-    /// <summary>Writes the file if an index has changed. The file is not flushed.</summary>
+    /// <summary>Writes the file if an index has changed.</summary>
     public void Write(LogSegment[] segments)
     {
         try
         {
             var checksums = segments
-                .Where(segment => segment.Transactions.Exists)
-                .ToDictionary(segment => segment.BaseOffset, segment => (long)segment.Transactions.Checksum);
+                .Where(segment => segment.Transactions.Exists || _incomplete.Contains(segment.BaseOffset))
+                .ToDictionary(segment => segment.BaseOffset, segment => _incomplete.Contains(segment.BaseOffset) ? Invalid : segment.Transactions.Checksum);
             if (checksums.Count == _stored.Count && checksums.All(_stored.Contains))
                 return;
-            _disk.ReplaceText(_path, CheckpointText.Format([.. checksums.Select(entry => $"{entry.Key} {entry.Value}")]), durable: false);
-            _stored = checksums;
+            Store(checksums);
         }
         catch (IOException fault) when (!DeviceFault.Is(fault))
         {
             // The log works without the file, so a full disk must not fail it here.
         }
+    }
+
+    private void Store(Dictionary<long, long> checksums)
+    {
+        var text = CheckpointText.Format([.. checksums.Select(entry => $"{entry.Key} {entry.Value}")]);
+        _disk.ReplaceText(_path, text, durable: _incomplete.Count > 0);
+        _stored = checksums;
     }
 }

@@ -147,6 +147,8 @@ public sealed class NodeReplication : IDisposable
 
     public void OnRoleChanged(Partition partition)
     {
+        if (partition.Log.UnknownOutcomes is { } unknown)
+            partition.Faults.ReportDamage(unknown.DamagedOffset);
         _fetchers.OnRoleChanged(partition);
         if (partition.Log.Marks.RequiresRefetch)
             _recovery.OnRefetchChanged(partition);

@@ -30,9 +30,16 @@ public static class CheckedReads
     ) => log.ReadChecked(new LogRead(offset, maxBytes, upToOffset, minOneBatch, committedOnly, User: null), usesBucket: false);
 
     /// <summary>Reads batches and verifies the local ones. Remote batches were verified during their download.</summary>
-    private static ReadResult ReadChecked(this PartitionLog log, in LogRead wanted, bool usesBucket)
+    private static ReadResult ReadChecked(this PartitionLog log, LogRead wanted, bool usesBucket)
     {
         var offset = wanted.Offset;
+        if (wanted.CommittedOnly && log.UnknownOutcomes is { } unknown && offset < unknown.DamagedOffset)
+        {
+            if (offset >= Math.Max(unknown.FirstOffset, log.LogStartOffset))
+                return ReadResult.Failed(ErrorCode.CorruptMessage);
+            wanted = wanted with { UpToOffset = Math.Min(wanted.UpToOffset, unknown.FirstOffset) };
+        }
+
         while (true)
         {
             var read = LogReader.Read(log, wanted, usesBucket);

@@ -273,6 +273,7 @@ internal sealed class LogLoader
         if (index > 0 && !_snapshots.Has(segment.BaseOffset))
             RebuildSnapshot(segments, segment.BaseOffset);
         var knownAborts = mayTruncate ? [] : KnownAborts(segment);
+        var hasIntactIndex = knownAborts.Length > 0 && _transactionIndexChecksums.MatchesOrIsUnknown(segment);
         // The next startup may not recover this segment again, so its transaction index must stay on the disk.
         if (!mayTruncate)
             segment.Transactions.StartRebuild();
@@ -282,12 +283,21 @@ internal sealed class LogLoader
         scan.Run(_epochs.Entries, reader =>
         {
             // Any damaged batch may have been a marker, because the damage can be in its flags. A scan that may truncate stops before it.
-            hasDamagedBatch |= !mayTruncate && !reader.IsCrcValid;
+            if (!mayTruncate && !reader.IsCrcValid)
+            {
+                hasDamagedBatch = true;
+                if (!hasIntactIndex)
+                    OnMarkerMayBeLost(segment, reader.Header.BaseOffset);
+            }
+
             segment.AddToIndexes(reader.Header);
             ProducerReplay.Apply(_producers, segment, reader, _options.WallClockMs);
             CheckEpoch(reader.Header.LeaderEpoch, reader.Header.BaseOffset);
         });
         var endOffset = scan.EndOffset;
+        var isShort = index < segments.Count - 1 && endOffset != nextBase && !MayHaveGapBefore(nextBase);
+        if (!mayTruncate && !hasIntactIndex && (isShort || segment.SizeBytes < fileBytes))
+            OnMarkerMayBeLost(segment, endOffset);
         // Stored entries replace unreadable markers. Without them, aborted records would look committed.
         var unreadFrom = hasDamagedBatch ? segment.BaseOffset : endOffset;
         var keptAborts = knownAborts.Where(transaction => transaction.LastOffset >= unreadFrom && transaction.LastOffset < nextBase);
@@ -296,7 +306,6 @@ internal sealed class LogLoader
         else
             segment.Transactions.FinishRebuild(knownAborts, keptAborts);
         _report.HeadersCorrected += scan.HeadersCorrected;
-        var isShort = index < segments.Count - 1 && endOffset != nextBase && !MayHaveGapBefore(nextBase);
         var isDamaged = segment.SizeBytes < fileBytes || (mayTruncate && isShort);
         var truncated = isDamaged && mayTruncate;
         if (truncated)
@@ -331,6 +340,15 @@ internal sealed class LogLoader
     /// </summary>
     private bool MayHaveGapBefore(long baseOffset) =>
         baseOffset <= _options.CompactedOffset || (baseOffset <= _options.RecoveryPoint && !_gapless.Contains(baseOffset));
+
+    /// <summary>Adds the transactions that are open at a corrupt batch to the <see cref="UnknownOutcomes"/>.</summary>
+    private void OnMarkerMayBeLost(LogSegment segment, long offset)
+    {
+        if (_producers.Producers.Min(producer => producer.TransactionFirstOffset) is not { } firstOffset)
+            return;
+        _transactionIndexChecksums.Invalidate(segment.BaseOffset);
+        _report.UnknownOutcomes = new(_report.UnknownOutcomes?.FirstOffset ?? firstOffset, offset);
+    }
 
     private static AbortedTransaction[] KnownAborts(LogSegment segment)
     {
@@ -516,6 +534,9 @@ public sealed record LogRecoveryReport
 
     /// <summary>The number of batches whose corrupt base offset or leader epoch was restored from the adjacent batches.</summary>
     public int HeadersCorrected { get; internal set; }
+
+    /// <summary>The transactions whose outcome could not be recovered; null if there are none.</summary>
+    internal UnknownOutcomes? UnknownOutcomes { get; set; }
 
     /// <summary>Whether opening the log changed any file.</summary>
     internal bool HasChanges => SegmentsChecked + SegmentsDropped + IndexesRebuilt + SnapshotsRebuilt > 0 || LeaderEpochsRebuilt;

@@ -36,12 +36,12 @@ public sealed class SegmentRepair : IDisposable
     public long EndOffset { get; }
 
     /// <summary>
-    /// Begins to repair the segment with this offset. Null for a log that was compacted: its replicas have different batches, so it has to
-    /// be copied as a whole. Throws <see cref="IOException"/>.
+    /// Begins to repair the segment with this offset. Returns null if the whole log must be copied: it has <see cref="UnknownOutcomes"/>,
+    /// or was compacted, so that its replicas have different batches. Throws <see cref="IOException"/>.
     /// </summary>
     public static SegmentRepair? Begin(PartitionLog log, long offset, long wallClockMs)
     {
-        if (log.Config.Compacts || log.CompactedOffset is not null)
+        if (log.Config.Compacts || log.CompactedOffset is not null || log.UnknownOutcomes is not null)
             return null;
         // The active segment cannot be replaced.
         if (log.View.IndexOf(offset) == log.SegmentCount - 1)
