@@ -5,6 +5,8 @@ namespace LogCluster.Cli.Tests.Offline;
 
 public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<GoldenDirectories>
 {
+    private const int AttributesAt = 22, TransactionalFlag = 0x10, ControlFlag = 0x20, ProducerAt = 43, TypeAt = 69;
+
     [Fact]
     public async Task A_repair_says_what_is_lost_and_keeps_the_damaged_files()
     {
@@ -78,10 +80,6 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     [InlineData(30)]
     public async Task A_damaged_marker_of_a_committed_transaction_is_written_again(int damagedAt)
     {
-        const int AttributesAt = 22,
-            ControlFlag = 0x20,
-            ProducerAt = 43,
-            TypeAt = 69;
         using var copy = new TemporaryDirectory();
         CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
         var partition = Path.Combine(copy.Path, "txn-0");
@@ -102,6 +100,73 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         );
         Assert.Equal(1, repaired[commit.Position + TypeAt]);
         Assert.Equal(original[producer], repaired[producer]);
+    }
+
+    [Fact]
+    public async Task Whichever_marker_is_destroyed_each_transaction_retains_its_outcome()
+    {
+        var source = golden.DataOf("killed/damaged", 1);
+        var (markers, outcomes) = TransactionsOf(Path.Combine(source, "txn-0"));
+        Assert.Equal(2, outcomes.Values.OfType<bool>().Distinct().Count());
+        var repairedCount = 0;
+        foreach (var (name, position) in markers)
+        {
+            using var copy = new TemporaryDirectory();
+            CopyTo(source, copy.Path);
+            var partition = Path.Combine(copy.Path, "txn-0");
+            DestroyMarker(Path.Combine(partition, name), position);
+
+            var result = await new Logctl().RunAsync($"log repair {partition} --execute");
+
+            // The node was killed, so no snapshot covers its last segment.
+            if (result.Output.Contains("--accept-unknown-outcomes", StringComparison.Ordinal))
+                continue;
+            result.Succeeded();
+            repairedCount++;
+            Assert.Equal(outcomes, TransactionsOf(partition).Outcomes);
+        }
+
+        Assert.InRange(repairedCount, markers.Count - 1, markers.Count);
+    }
+
+    [Fact]
+    public async Task A_marker_that_is_lost_with_its_index_requires_consent()
+    {
+        using var copy = new TemporaryDirectory();
+        CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
+        var partition = Path.Combine(copy.Path, "txn-0");
+        var (name, position) = TransactionsOf(partition).Markers[0];
+        DestroyMarker(Path.Combine(partition, name), position);
+        await File.WriteAllTextAsync(Path.Combine(partition, Path.ChangeExtension(name, ".txnindex")), "garbage");
+
+        (await new Logctl().RunAsync($"log repair {partition} --execute")).Failed(1, "1 fault left");
+        Assert.Empty(Directory.GetFiles(partition, "*.damaged"));
+        (await new Logctl().RunAsync($"log repair {partition} --execute --accept-unknown-outcomes")).Succeeded();
+    }
+
+    private static void DestroyMarker(string segment, int position)
+    {
+        using var file = File.OpenHandle(segment, access: FileAccess.Write);
+        RandomAccess.Write(file, new byte[50], position + 20);
+    }
+
+    /// <summary>Returns the marker positions, and whether each transactional batch is committed (null while it is open).</summary>
+    private static (List<(string Name, int Position)> Markers, Dictionary<long, bool?> Outcomes) TransactionsOf(string partition)
+    {
+        var batches = (
+            from path in Directory.GetFiles(partition, "*.log").Order(StringComparer.Ordinal)
+            let bytes = File.ReadAllBytes(path)
+            from batch in Positions(bytes)
+            let header = bytes[batch.Position..]
+            where (header[AttributesAt] & TransactionalFlag) != 0
+            let isCommit = (header[AttributesAt] & ControlFlag) == 0 ? (bool?)null : header[TypeAt] == 1
+            select (Place: (Path.GetFileName(path), batch.Position), batch.Offset, Producer: BitConverter.ToInt64(header, ProducerAt), isCommit)
+        ).ToList();
+        var markers = batches.FindAll(batch => batch.isCommit is not null);
+        return (
+            markers.ConvertAll(marker => marker.Place),
+            batches.Except(markers).ToDictionary(batch => batch.Offset, batch => markers.Find(end => end.Producer == batch.Producer && end.Offset > batch.Offset).isCommit)
+        );
     }
 
     [Fact]

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
@@ -11,7 +12,8 @@ namespace LogCluster.Cli.Offline;
 /// <c>NAME.damaged</c>. Used once.
 /// </summary>
 /// <param name="executes">False to only say what it would do.</param>
-internal sealed class DirectoryRepair(string directory, bool executes)
+/// <param name="acceptsUnknownOutcomes">True to repair a log even if a transaction may end with the wrong outcome.</param>
+internal sealed class DirectoryRepair(string directory, bool executes, bool acceptsUnknownOutcomes)
 {
     private const string Suffix = ".damaged";
 
@@ -52,7 +54,11 @@ internal sealed class DirectoryRepair(string directory, bool executes)
             }
 
             if (isLog && files.Exists(file => file.Kind == DataFileKind.Segment))
-                RepairSegments(partition.Key, KnownLog.Read(directory, name.Partition), cancellation);
+            {
+                if (!TryRepairSegments(partition.Key, name.Partition, cancellation))
+                    continue;
+            }
+
             foreach (var file in files.Where(file => file.Kind != DataFileKind.Segment || !isLog))
             {
                 // It lacked only the markers that the repaired segment has again.
@@ -84,7 +90,28 @@ internal sealed class DirectoryRepair(string directory, bool executes)
         }
     }
 
-    private void RepairSegments(string path, KnownLog log, CancellationToken cancellation)
+    /// <summary>Reads the log once to infer its lost markers, and then repairs it. Returns false if it must remain unchanged.</summary>
+    private bool TryRepairSegments(string path, TopicPartition partition, CancellationToken cancellation)
+    {
+        var surveyed = KnownLog.Read(directory, partition);
+        ForEachSegment(path, surveyed, (_, _, _) => { }, cancellation);
+        surveyed.Lost.Finish();
+        if (surveyed.Lost.Unknown.Count > 0)
+        {
+            var problem = $"the outcome of a transaction of producer {string.Join(", ", surveyed.Lost.Unknown)} may be lost";
+            var step = acceptsUnknownOutcomes
+                ? $"accepted: {problem}, and it ends as the producer's next transaction does"
+                : $"not repaired: {problem}. Use another replica or a backup, or add --accept-unknown-outcomes";
+            _steps.Add(new(path, null, 0, step) { IsLeft = !acceptsUnknownOutcomes });
+            if (!acceptsUnknownOutcomes)
+                return false;
+        }
+
+        ForEachSegment(path, KnownLog.Read(directory, partition) with { InferredCommits = surveyed.Lost.Commits }, Apply, cancellation);
+        return true;
+    }
+
+    private static void ForEachSegment(string path, KnownLog log, Action<DataFile, IDiskFile, RepairedSegment> use, CancellationToken cancellation)
     {
         var segments = PosixDisk
             .Instance.ListFiles(path)
@@ -94,14 +121,13 @@ internal sealed class DirectoryRepair(string directory, bool executes)
         for (var i = 0; i < segments.Count; i++)
         {
             cancellation.ThrowIfCancellationRequested();
-            Repair(segments[i], i + 1 < segments.Count ? segments[i + 1].BaseOffset : null, log);
+            using var file = PosixDisk.Instance.Open(segments[i].FilePath, DiskOpen.ReadOnly);
+            use(segments[i], file, new(segments[i], file, i + 1 < segments.Count ? segments[i + 1].BaseOffset : null, log));
         }
     }
 
-    private void Repair(DataFile file, long? endOffset, KnownLog log)
+    private void Apply(DataFile file, IDiskFile damaged, RepairedSegment repaired)
     {
-        using var damaged = PosixDisk.Instance.Open(file.FilePath, DiskOpen.ReadOnly);
-        var repaired = new RepairedSegment(file, damaged, endOffset, log);
         _steps.AddRange(repaired.Steps);
         if (!executes || repaired.Steps.Count == 0)
             return;

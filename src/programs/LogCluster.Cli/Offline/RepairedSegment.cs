@@ -36,6 +36,9 @@ internal sealed class RepairedSegment
         _endOffset = endOffset ?? file.BaseOffset + int.MaxValue + 1L;
         foreach (var transaction in IndexEntries.TransactionsOf(file.FilePath) ?? [])
             _markers[transaction.LastOffset] = (transaction.ProducerId, IsCommit: false);
+        foreach (var (offset, producerId) in log.InferredCommits)
+            _markers[offset] = (producerId, IsCommit: true);
+        log.Lost.OnSegment(file);
         var fileBytes = (int)damaged.Length;
         _changes = HeaderRepair.Find(damaged, fileBytes, file.BaseOffset, endOffset, log.Epochs).ToDictionary(change => change.Position);
         var position = AddFrom(0);
@@ -108,10 +111,10 @@ internal sealed class RepairedSegment
             Add(new SegmentPart(reader.Position, reader.NextPosition, null));
             if (batch.HasProducerId)
                 _log.ProducerEpochs[batch.ProducerId] = batch.ProducerEpoch;
-            if (batch.IsControl)
-                _log.OpenTransactions.Remove(batch.ProducerId);
-            else if (batch.IsTransactional)
-                _log.OpenTransactions.Add(batch.ProducerId);
+            if (MarkerOf(reader.View) is { } end)
+                _log.Lost.OnMarker(batch.ProducerId, offset, end.IsCommit);
+            else if (batch.IsTransactional && !batch.IsControl)
+                _log.Lost.OnTransactionalBatch(batch.ProducerId);
             (_timestampMs, _nextOffset, position) = (batch.MaxTimestampMs, offset + batch.LastOffsetDelta + 1, reader.NextPosition);
         }
 
@@ -129,14 +132,19 @@ internal sealed class RepairedSegment
             var bytes = damaged.ToArray();
             bytes[bit / 8] ^= (byte)(1 << (bit % 8));
             var batches = new RecordBatchEnumerator(bytes);
-            if (!batches.MoveNext() || !batches.Current.IsCrcValid() || !batches.Current.Header.IsControl)
-                continue;
-            using var records = new RecordReader(batches.Current);
-            if (records.MoveNext() && EndTransactionMarker.TryRead(records.Current, out var marker))
+            if (batches.MoveNext() && batches.Current.IsCrcValid() && MarkerOf(batches.Current) is { } marker)
                 return (batches.Current.Header, marker.IsCommit);
         }
 
         return null;
+    }
+
+    private static EndTransactionMarker? MarkerOf(in RecordBatchView batch)
+    {
+        if (!batch.Header.IsControl)
+            return null;
+        using var records = new RecordReader(batch);
+        return records.MoveNext() && EndTransactionMarker.TryRead(records.Current, out var marker) ? marker : null;
     }
 
     /// <summary>
@@ -155,7 +163,7 @@ internal sealed class RepairedSegment
                 _log.ProducerEpochs.GetValueOrDefault(producerId),
                 _timestampMs
             );
-            _log.OpenTransactions.Remove(producerId);
+            _log.Lost.OnMarker(producerId, offset, isCommit);
             Add(SegmentPart.Of(marker));
             _nextOffset++;
         }
@@ -167,13 +175,8 @@ internal sealed class RepairedSegment
     {
         if (until <= _nextOffset)
             return;
-        AddStep(
-            until - _nextOffset,
-            _log.OpenTransactions.Count == 0
-                ? "replaced by an empty batch"
-                : $"replaced by an empty batch. If it ended a transaction of producer {string.Join(" or ", _log.OpenTransactions)}, "
-                    + "that now ends as the producer's next one does"
-        );
+        AddStep(until - _nextOffset, "replaced by an empty batch");
+        _log.Lost.OnGap(_nextOffset, until);
         using var empty = new RecordBatchBuilder
         {
             BaseOffset = _nextOffset,
@@ -219,8 +222,11 @@ internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset
     /// <summary>The last epoch of each producer before the batch that is repaired.</summary>
     public Dictionary<long, short> ProducerEpochs { get; } = [];
 
-    /// <summary>The producers that are within a transaction there.</summary>
-    public SortedSet<long> OpenTransactions { get; } = [];
+    /// <summary>Collects the transactions that were open at lost offsets.</summary>
+    public required LostMarkers Lost { get; init; }
+
+    /// <summary>The <see cref="LostMarkers.Commits"/> of an earlier pass over the log.</summary>
+    public SortedDictionary<long, long> InferredCommits { get; init; } = [];
 
     public static KnownLog Read(string directory, TopicPartition partition)
     {
@@ -231,7 +237,7 @@ internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset
             endOffset,
             OffsetIn(OffsetCheckpoint.CleanerFile) is not null || partition.Topic.StartsWith("__", StringComparison.Ordinal),
             new GaplessRange(PosixDisk.Instance, Path.Combine(directory, partition.ToString()))
-        );
+        ) { Lost = new(Path.Combine(directory, partition.ToString())) };
 
         long? OffsetIn(string file) =>
             OffsetCheckpoint.Read(PosixDisk.Instance, Path.Combine(directory, file)).TryGetValue(partition, out var offset) ? offset : null;

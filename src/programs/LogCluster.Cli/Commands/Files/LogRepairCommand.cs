@@ -26,6 +26,10 @@ internal static class LogRepairCommand
         {
             Description = "Repair the partitions. Each original file is preserved with the suffix .damaged.",
         };
+        var accept = new Option<bool>("--accept-unknown-outcomes")
+        {
+            Description = "Repair even if the outcome of a transaction is lost. Consumers may get aborted records or miss committed ones.",
+        };
         return new LogctlCommand(
             "repair",
             "Repair the corruption that verify reports. If other replicas are in sync, start the node instead: "
@@ -36,10 +40,11 @@ internal static class LogRepairCommand
         {
             paths,
             execute,
-        }.WithChange(common, context => Task.FromResult(Repair(context, context.Get(paths), context.Get(execute))));
+            accept,
+        }.WithChange(common, context => Task.FromResult(Repair(context, context.Get(paths), context.Get(execute), context.Get(accept))));
     }
 
-    private static int Repair(CommandContext context, string[] paths, bool executes)
+    private static int Repair(CommandContext context, string[] paths, bool executes, bool acceptsUnknownOutcomes)
     {
         var steps = new List<RepairStep>();
         if (executes && Array.Find(paths, path => !DataDirectoryCheck.IsPartition(path)) is { } whole)
@@ -66,7 +71,7 @@ internal static class LogRepairCommand
                 check.RunPartition(Path.GetFileName(path), context.Cancellation);
             else
                 check.Run(context.Cancellation);
-            var repair = new DirectoryRepair(directory, executes);
+            var repair = new DirectoryRepair(directory, executes, acceptsUnknownOutcomes);
             repair.Run(report.Faults, context.Cancellation);
             steps.AddRange(repair.Steps);
         }
