@@ -18,6 +18,9 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     /// <summary>The metadata.version to format with; null for the newest.</summary>
     public string? Release { get; init; }
 
+    /// <summary>A command that starts the node, such as <c>env</c> with variables.</summary>
+    public string[] Launcher { get; set; } = [];
+
     /// <summary>The program that was started last.</summary>
     public NodeProgram Program { get; private set; }
 
@@ -77,7 +80,7 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
         _process?.Dispose();
         Program = program;
         _process = new NodeProcess(
-            program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile]
+            [.. Launcher, .. program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile]]
         );
         return _process.ReadyAsync();
     }

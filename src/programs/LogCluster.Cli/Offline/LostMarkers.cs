@@ -58,10 +58,10 @@ internal sealed class LostMarkers(string directory)
         _open.Remove(producerId, out var gaps);
         if (isCommit || gaps is not [_, ..])
             return;
-        if (_aborts is null)
+        if (_aborts is not null && _aborts.TryGetValue(offset, out var firstOffset))
+            CommitBefore(producerId, gaps, firstOffset);
+        else
             Unknown.Add(producerId);
-        else // An aborted transaction without records has no index entry.
-            CommitBefore(producerId, gaps, _aborts.GetValueOrDefault(offset, offset));
     }
 
     /// <summary>Decides the transactions that appear to be open at the log end.</summary>
