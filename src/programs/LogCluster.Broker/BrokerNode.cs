@@ -251,7 +251,10 @@ public sealed class BrokerNode(
     private async Task StartAsync(NodeSettings settings, CancellationToken stop)
     {
         var reserved = CreateDisk();
-        var duplicates = new DuplicateNodeGuard(Self, reserved, DataDirectory, config.BrokerSessionTimeout, time) { Failpoints = Probe.Node };
+        var duplicates = new DuplicateNodeGuard(Self, reserved, DataDirectory, config.BrokerSessionTimeout, time)
+        {
+            Failpoints = Probe.Node,
+        };
         var runtime = _runtime = CreateRuntime(reserved);
         var tiered = new TieredLogs(runtime, settings, config);
         tiered.Refuse();

@@ -51,7 +51,10 @@ internal sealed class NodeServices
         Partitions = new(settings.Self, replicas.Partitions, metadata);
         Quotas = new(metadata, replicas.Live, authorizer, runtime.Time, metrics?.Quotas);
         Traffic = new(runtime.Time);
-        var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time) { Failpoints = runtime.Failpoints };
+        var context = new RecordContext(Partitions, authorizer, Quotas, Traffic, metrics?.Records, runtime.Budgets.Waiting, runtime.Time)
+        {
+            Failpoints = runtime.Failpoints,
+        };
         var nearby = RackAwareReplicas.IsConfigured(config) ? new RackAwareReplicas(settings.Self, metadata) : null;
         var headroom = new DiskHeadroom(
             replicas.Partitions,

@@ -24,8 +24,8 @@ public sealed class ClockSkewTests
         var cluster = trial.Cluster;
         cluster.Run(1, async connection =>
         {
-await CreateOffsetsTopicAsync(trial, connection);
-await WriteAndCommitAsync(trial, connection);
+            await CreateOffsetsTopicAsync(trial, connection);
+            await WriteAndCommitAsync(trial, connection);
         });
 
         trial.Machine.ClockSkew = Month;
@@ -155,16 +155,16 @@ await WriteAndCommitAsync(trial, connection);
     }
 
     private static async Task CreateOffsetsTopicAsync(Trial trial, TestConnection connection)
-{
-            var offsets = Requests.CreateTopic("__consumer_offsets", partitions: -1);
-            (offsets.Topics[0].ReplicationFactor, offsets.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1] }]);
-            await connection.CallAsync(offsets, Requests.CreateTopicsVersion);
-            await trial.WaitAsync(3);
-}
+    {
+        var offsets = Requests.CreateTopic("__consumer_offsets", partitions: -1);
+        (offsets.Topics[0].ReplicationFactor, offsets.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1] }]);
+        await connection.CallAsync(offsets, Requests.CreateTopicsVersion);
+        await trial.WaitAsync(3);
+    }
 
     private static async Task WriteAndCommitAsync(Trial trial, TestConnection connection)
-{
-            await trial.PutAsync();
-            await connection.CallAsync(new OffsetCommitRequest { GroupId = "g", Topics = [new() { Name = "t", Partitions = [new()] }] }, 8);
-}
+    {
+        await trial.PutAsync();
+        await connection.CallAsync(new OffsetCommitRequest { GroupId = "g", Topics = [new() { Name = "t", Partitions = [new()] }] }, 8);
+    }
 }

@@ -18,40 +18,54 @@ public sealed class InjectedNodeBugTests
 {
     [Fact]
     public void A_clone_that_waits_for_its_original_is_caught() => AssertCaught(new() { DetectsClones = false }, () =>
-    {
-        using var tests = new ClonedNodeTests();
-        tests.A_clone_refuses_to_start_until_an_operator_deletes_the_marker();
-    });
+        {
+            using var tests = new ClonedNodeTests();
+            tests.A_clone_refuses_to_start_until_an_operator_deletes_the_marker();
+        });
 
     [Fact]
-    public void An_isolated_broker_that_stays_ready_is_caught() => AssertCaught(new() { DetectsIsolation = false }, () =>
-        new ReadinessTests().An_isolated_broker_is_not_ready_until_the_network_recovers(1, "has fenced this broker"));
+    public void An_isolated_broker_that_stays_ready_is_caught() =>
+        AssertCaught(new() { DetectsIsolation = false }, () =>
+            new ReadinessTests().An_isolated_broker_is_not_ready_until_the_network_recovers(1, "has fenced this broker")
+        );
 
     [Fact]
-    public void An_overtaken_first_batch_is_caught() => AssertCaught(new() { DefersOvertakingBatches = false },
-        new OvertakingTests().The_ISR_of_a_partition_with_records_recovers_between_two_batches);
+    public void An_overtaken_first_batch_is_caught() =>
+        AssertCaught(
+            new() { DefersOvertakingBatches = false },
+            new OvertakingTests().The_ISR_of_a_partition_with_records_recovers_between_two_batches
+        );
 
     [Fact]
-    public void A_producer_id_allocation_on_first_use_is_caught() => AssertCaught(new() { PrefetchesProducerIds = false }, () =>
-        new ProducerIdTests().New_producers_start_during_a_controller_outage(0));
+    public void A_producer_id_allocation_on_first_use_is_caught() =>
+        AssertCaught(new() { PrefetchesProducerIds = false }, () =>
+            new ProducerIdTests().New_producers_start_during_a_controller_outage(0)
+        );
 
     [Fact]
-    public void An_unreported_divergence_is_caught() => AssertCaught(new() { ReportsDivergence = false },
-        new ConsumerDivergenceTests().Only_the_leader_reports_a_divergence);
+    public void An_unreported_divergence_is_caught() =>
+        AssertCaught(new() { ReportsDivergence = false }, new ConsumerDivergenceTests().Only_the_leader_reports_a_divergence);
 
     [Fact]
-    public void A_partial_listing_is_caught() => AssertFails<XunitException>(probe => probe with { Gateway = new() { RejectsPartialListings = false } },
-        new GatewayFaultTests().Listings_fail_while_a_coordinator_partition_is_offline);
+    public void A_partial_listing_is_caught() =>
+        AssertFails<XunitException>(
+            probe => probe with { Gateway = new() { RejectsPartialListings = false } },
+            new GatewayFaultTests().Listings_fail_while_a_coordinator_partition_is_offline
+        );
 
     [Fact]
-    public void A_trim_that_waits_for_a_stalled_high_watermark_is_caught() => AssertFails<Admin.Connections.AdminException>(
-        probe => probe with { Replication = context => context with { Failpoints = new NeverStalled() } }, () =>
-    {
-        using var tests = new BelowMinIsrTests();
-        tests.A_trim_at_a_new_leader_deletes_the_committed_records_and_reports_the_rest();
-    });
+    public void A_trim_that_waits_for_a_stalled_high_watermark_is_caught() =>
+        AssertFails<Admin.Connections.AdminException>(
+            probe => probe with { Replication = context => context with { Failpoints = new NeverStalled() } },
+            () =>
+            {
+                using var tests = new BelowMinIsrTests();
+                tests.A_trim_at_a_new_leader_deletes_the_committed_records_and_reports_the_rest();
+            }
+        );
 
-    private static void AssertCaught(NodeFailpoints bug, Action test) => AssertFails<XunitException>(probe => probe with { Node = bug }, test);
+    private static void AssertCaught(NodeFailpoints bug, Action test) =>
+        AssertFails<XunitException>(probe => probe with { Node = bug }, test);
 
     private static void AssertFails<TException>(Func<NodeProbe, NodeProbe> inject, Action test)
         where TException : Exception

@@ -72,11 +72,13 @@ internal sealed class TestBroker : IDisposable
         {
             Limits = Limits,
             OpenS3 = _ => Bucket.Open(_machine),
-            Probe = ProbeOverride.Apply(new NodeProbe
-            {
-                Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}"),
-                Replication = context => context with { Interleave = () => Interleave?.Invoke() },
-            }),
+            Probe = ProbeOverride.Apply(
+                new NodeProbe
+                {
+                    Failed = (domain, unit, reason) => Failures.Add($"{domain} {unit}: {reason}"),
+                    Replication = context => context with { Interleave = () => Interleave?.Invoke() },
+                }
+            ),
         };
         World.RunUntil(_machine.Run(() => Node.StartAsync("/")), Limit, "The start");
         _running = true;

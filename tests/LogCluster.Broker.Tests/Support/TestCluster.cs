@@ -130,20 +130,22 @@ internal sealed class TestCluster : IDisposable
         {
             Limits = Limits,
             OpenS3 = _ => Bucket.Open(machine),
-            Probe = ProbeOverride.Apply(new NodeProbe
-            {
-                Replication = Replication,
-                Gateway = Gateway,
-                Backup = Backup,
-                Amqp = Amqp,
-                Transactions = settings => settings with { FirstEpoch = FirstProducerEpoch },
-                Published = image =>
+            Probe = ProbeOverride.Apply(
+                new NodeProbe
                 {
-                    Image = image;
-                    Published?.Invoke(image);
-                },
-                Failed = (domain, unit, reason) => Failures.Add($"node {id}: {domain} {unit}: {reason}"),
-            }),
+                    Replication = Replication,
+                    Gateway = Gateway,
+                    Backup = Backup,
+                    Amqp = Amqp,
+                    Transactions = settings => settings with { FirstEpoch = FirstProducerEpoch },
+                    Published = image =>
+                    {
+                        Image = image;
+                        Published?.Invoke(image);
+                    },
+                    Failed = (domain, unit, reason) => Failures.Add($"node {id}: {domain} {unit}: {reason}"),
+                }
+            ),
         };
         _nodes[id] = (machine, node, roles);
         _killed.Remove(id);

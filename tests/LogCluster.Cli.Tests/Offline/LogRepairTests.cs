@@ -5,7 +5,11 @@ namespace LogCluster.Cli.Tests.Offline;
 
 public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<GoldenDirectories>
 {
-    private const int AttributesAt = 22, TransactionalFlag = 0x10, ControlFlag = 0x20, ProducerAt = 43, TypeAt = 69;
+    private const int AttributesAt = 22,
+        TransactionalFlag = 0x10,
+        ControlFlag = 0x20,
+        ProducerAt = 43,
+        TypeAt = 69;
 
     [Fact]
     public async Task A_repair_says_what_is_lost_and_keeps_the_damaged_files()
@@ -102,31 +106,21 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         Assert.Equal(original[producer], repaired[producer]);
     }
 
-    [Fact]
-    public async Task Whichever_marker_is_destroyed_each_transaction_retains_its_outcome()
+    [Theory]
+    [InlineData(1)] // A commit before another commit.
+    [InlineData(2)] // A commit before an abort.
+    [InlineData(3)] // An abort.
+    public async Task Each_transaction_retains_its_outcome_when_a_marker_is_destroyed(int marker)
     {
-        var source = golden.DataOf("killed/damaged", 1);
-        var (markers, outcomes) = TransactionsOf(Path.Combine(source, "txn-0"));
-        Assert.Equal(2, outcomes.Values.OfType<bool>().Distinct().Count());
-        var repairedCount = 0;
-        foreach (var (name, position) in markers)
-        {
-            using var copy = new TemporaryDirectory();
-            CopyTo(source, copy.Path);
-            var partition = Path.Combine(copy.Path, "txn-0");
-            DestroyMarker(Path.Combine(partition, name), position);
+        using var copy = new TemporaryDirectory();
+        CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
+        var partition = Path.Combine(copy.Path, "txn-0");
+        var (markers, outcomes) = TransactionsOf(partition);
+        DestroyMarker(Path.Combine(partition, markers[marker].Name), markers[marker].Position);
 
-            var result = await new Logctl().RunAsync($"log repair {partition} --execute");
+        (await new Logctl().RunAsync($"log repair {partition} --execute")).Succeeded();
 
-            // The node was killed, so no snapshot covers its last segment.
-            if (result.Output.Contains("--accept-unknown-outcomes", StringComparison.Ordinal))
-                continue;
-            result.Succeeded();
-            repairedCount++;
-            Assert.Equal(outcomes, TransactionsOf(partition).Outcomes);
-        }
-
-        Assert.InRange(repairedCount, markers.Count - 1, markers.Count);
+        Assert.Equal(outcomes, TransactionsOf(partition).Outcomes);
     }
 
     [Fact]
@@ -160,12 +154,22 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
             let header = bytes[batch.Position..]
             where (header[AttributesAt] & TransactionalFlag) != 0
             let isCommit = (header[AttributesAt] & ControlFlag) == 0 ? (bool?)null : header[TypeAt] == 1
-            select (Place: (Path.GetFileName(path), batch.Position), batch.Offset, Producer: BitConverter.ToInt64(header, ProducerAt), isCommit)
+            select (
+                Place: (Path.GetFileName(path), batch.Position),
+                batch.Offset,
+                Producer: BitConverter.ToInt64(header, ProducerAt),
+                isCommit
+            )
         ).ToList();
         var markers = batches.FindAll(batch => batch.isCommit is not null);
         return (
             markers.ConvertAll(marker => marker.Place),
-            batches.Except(markers).ToDictionary(batch => batch.Offset, batch => markers.Find(end => end.Producer == batch.Producer && end.Offset > batch.Offset).isCommit)
+            batches
+                .Except(markers)
+                .ToDictionary(
+                    batch => batch.Offset,
+                    batch => markers.Find(end => end.Producer == batch.Producer && end.Offset > batch.Offset).isCommit
+                )
         );
     }
 

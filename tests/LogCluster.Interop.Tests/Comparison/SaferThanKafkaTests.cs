@@ -1,5 +1,4 @@
 using System.Text;
-using Confluent.Kafka.Admin;
 using LogCluster.Core;
 using LogCluster.Interop.Mixed;
 using LogCluster.Networking;
@@ -44,7 +43,15 @@ public sealed class SaferThanKafkaTests : IAsyncLifetime
     public async Task A_deleted_key_returns_after_a_long_outage(bool isKafka)
     {
         await StartAsync(isKafka, nodeCount: 2, "log.cleaner.backoff.ms=200", "log.cleaner.min.cleanable.ratio=0");
-        await CreateTopicAsync([2, 1], new() { ["cleanup.policy"] = "compact", ["segment.ms"] = "500", ["delete.retention.ms"] = "500" });
+        await CreateTopicAsync(
+            [2, 1],
+            new()
+            {
+                ["cleanup.policy"] = "compact",
+                ["segment.ms"] = "500",
+                ["delete.retention.ms"] = "500",
+            }
+        );
         using var producer = StockClient.Producer(Bootstrap);
         await producer.ProduceAsync(Topic, new() { Key = "deleted", Value = "old" });
         await _nodes[1].StopAsync();
@@ -132,7 +139,8 @@ public sealed class SaferThanKafkaTests : IAsyncLifetime
 
         Assert.Equal(isKafka ? ErrorCode.ProducerFenced : ErrorCode.None, (await InitAsync()).ErrorCode);
 
-        Task<InitProducerIdResponse> InitAsync() => Wait.ForAsync(() => CallAsync(request, 5), response => !response.ErrorCode.IsRetriable());
+        Task<InitProducerIdResponse> InitAsync() =>
+            Wait.ForAsync(() => CallAsync(request, 5), response => !response.ErrorCode.IsRetriable());
     }
 
     /// <summary>Starts a cluster in which node 1 is the only controller.</summary>
@@ -164,7 +172,15 @@ public sealed class SaferThanKafkaTests : IAsyncLifetime
     private async Task CreateTopicAsync(List<int> replicas, Dictionary<string, string> settings)
     {
         using var admin = StockClient.Admin(Bootstrap);
-        await admin.CreateTopicsAsync([new() { Name = Topic, NumPartitions = 1, ReplicasAssignments = new() { [0] = replicas }, Configs = settings }]);
+        await admin.CreateTopicsAsync([
+            new()
+            {
+                Name = Topic,
+                NumPartitions = 1,
+                ReplicasAssignments = new() { [0] = replicas },
+                Configs = settings,
+            },
+        ]);
         await UntilPartitionAsync(partition => partition.Leader == replicas[0]);
         Assert.Empty(ReadKeys());
     }
@@ -174,14 +190,17 @@ public sealed class SaferThanKafkaTests : IAsyncLifetime
     {
         await _nodes[1].StartAsync(_nodes[1].Program);
         await UntilPartitionAsync(partition => partition.InSyncReplicas.Length == 2);
-        await CallAsync(new ElectLeadersRequest { ElectionType = (sbyte)ElectionType.Preferred, TopicPartitions = null }, 2);
+        await CallAsync(new ElectLeadersRequest { TopicPartitions = null }, 2);
         await UntilPartitionAsync(partition => partition.Leader == 2);
     }
 
     private async Task UntilPartitionAsync(Func<Confluent.Kafka.PartitionMetadata, bool> isReached)
     {
         using var admin = StockClient.Admin(Bootstrap);
-        await Wait.UntilAsync(() => admin.GetMetadata(Topic, Wait.DefaultTimeout).Topics[0].Partitions.Any(isReached), timeout: Wait.LongTimeout);
+        await Wait.UntilAsync(
+            () => admin.GetMetadata(Topic, Wait.DefaultTimeout).Topics[0].Partitions.Any(isReached),
+            timeout: Wait.LongTimeout
+        );
     }
 
     private List<string> ReadKeys()
@@ -195,7 +214,12 @@ public sealed class SaferThanKafkaTests : IAsyncLifetime
 
     private async Task<ErrorCode> ProduceAsync(long producerId, int sequence)
     {
-        using var batch = new RecordBatchBuilder { ProducerId = producerId, ProducerEpoch = 0, BaseSequence = sequence };
+        using var batch = new RecordBatchBuilder
+        {
+            ProducerId = producerId,
+            ProducerEpoch = 0,
+            BaseSequence = sequence,
+        };
         batch.Append(DateTimeOffset.UtcNow.ToUnixTimeMilliseconds(), "key"u8.ToArray(), "value"u8.ToArray(), []);
         var request = new ProduceRequest { Acks = -1, TimeoutMs = 30_000 };
         request.TopicData.Add(new() { Name = Topic, PartitionData = [new() { Records = batch.Build().ToArray() }] });
@@ -207,7 +231,13 @@ public sealed class SaferThanKafkaTests : IAsyncLifetime
         where TResponse : IMessage<TResponse>
     {
         var network = new TcpNetwork(new TcpNetworkOptions());
-        using var client = await BrokerClient.ConnectAsync(network, new("127.0.0.1", _ports[0]), "test", TimeProvider.System, Wait.DefaultTimeout);
+        using var client = await BrokerClient.ConnectAsync(
+            network,
+            new("127.0.0.1", _ports[0]),
+            "test",
+            TimeProvider.System,
+            Wait.DefaultTimeout
+        );
         using var response = await client.SendAsync(request, version, Wait.DefaultTimeout);
         return response.Body;
     }

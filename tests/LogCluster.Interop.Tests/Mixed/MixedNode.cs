@@ -79,9 +79,10 @@ internal sealed class MixedNode(int id, int port, string directory) : IAsyncDisp
     {
         _process?.Dispose();
         Program = program;
-        _process = new NodeProcess(
-            [.. Launcher, .. program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile]]
-        );
+        _process = new NodeProcess([
+            .. Launcher,
+            .. program == NodeProgram.Kafka ? KafkaCommand("server", PropertiesFile) : [Executables.Server, "--config", PropertiesFile],
+        ]);
         return _process.ReadyAsync();
     }
 

@@ -251,7 +251,10 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
 
     private bool TryAppend(AmqpMessage message)
     {
-        var facts = ((MessageFormat)_declaration.Format).FactsOf(message.Properties, _node.Runtime.Clock.TimestampOf(_node.Runtime.Clock.TtlMs));
+        var facts = ((MessageFormat)_declaration.Format).FactsOf(
+            message.Properties,
+            _node.Runtime.Clock.TimestampOf(_node.Runtime.Clock.TtlMs)
+        );
         facts = facts with
         {
             BodyBytes = message.Body.Length,

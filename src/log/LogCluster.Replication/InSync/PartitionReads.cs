@@ -256,7 +256,8 @@ public sealed class PartitionReads
     }
 
     /// <summary>The high watermark of a leader that has too few in-sync replicas to advance it; otherwise -1.</summary>
-    public long StalledHighWatermark => _context.Failpoints.IsStalled(_partition.Producing.HasEnoughInSync) ? _partition.HighWatermark.Current : -1;
+    public long StalledHighWatermark =>
+        _context.Failpoints.IsStalled(_partition.Producing.HasEnoughInSync) ? _partition.HighWatermark.Current : -1;
 
     /// <summary>Where an epoch ended in this log (KIP-101); both parts -1 for an epoch that the log does not know.</summary>
     public OffsetAndEpoch EndOfEpoch(LeaderEpoch epoch) => Log.LeaderEpochs.EndOffsetFor(epoch, Log.LogEndOffset);

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Storage.Segments;
@@ -7,7 +8,7 @@ namespace LogCluster.Storage.Segments;
 /// and aborted records would then look committed. Kafka ignores the file, so it may be outdated: that only costs the time to rebuild an
 /// index. Requires the log's lock.
 /// </summary>
-internal sealed class TransactionIndexChecksums
+public sealed class TransactionIndexChecksums
 {
     public const string FileName = "txnindex-checksums";
 
@@ -38,16 +39,20 @@ internal sealed class TransactionIndexChecksums
     /// <summary>
     /// True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.
     /// </summary>
-    public bool MatchesOrIsUnknown(LogSegment segment) => MatchesOrIsUnknown(segment.BaseOffset, segment.Transactions.Checksum);
+    internal bool MatchesOrIsUnknown(LogSegment segment) => MatchesOrIsUnknown(segment.BaseOffset, segment.Transactions.Checksum);
 
-    /// <summary>True if the index of the segment at this base offset had this checksum, or if none is stored.</summary>
-    public bool MatchesOrIsUnknown(long baseOffset, uint checksum) => !_stored.TryGetValue(baseOffset, out var stored) || stored == checksum;
+    /// <summary>True if the index of the segment at this base offset had these entries, or if its checksum is not known.</summary>
+    public bool MatchesOrIsUnknown(long baseOffset, IEnumerable<AbortedTransaction> entries) =>
+        MatchesOrIsUnknown(baseOffset, Crc32C.Append(0, TransactionIndex.BytesOf([.. entries])));
+
+    private bool MatchesOrIsUnknown(long baseOffset, uint checksum) =>
+        !_stored.TryGetValue(baseOffset, out var stored) || stored == checksum;
 
     /// <summary>
     /// Durably records that a segment's index may lack entries, so that every startup scans the segment again. Throws
     /// <see cref="IOException"/>.
     /// </summary>
-    public void Invalidate(long baseOffset)
+    internal void Invalidate(long baseOffset)
     {
         _incomplete.Add(baseOffset);
         if (_stored.GetValueOrDefault(baseOffset) != Invalid)
@@ -55,13 +60,16 @@ internal sealed class TransactionIndexChecksums
     }
 
     /// <summary>Writes the file if an index has changed.</summary>
-    public void Write(LogSegment[] segments)
+    internal void Write(LogSegment[] segments)
     {
         try
         {
             var checksums = segments
                 .Where(segment => segment.Transactions.Exists || _incomplete.Contains(segment.BaseOffset))
-                .ToDictionary(segment => segment.BaseOffset, segment => _incomplete.Contains(segment.BaseOffset) ? Invalid : segment.Transactions.Checksum);
+                .ToDictionary(
+                    segment => segment.BaseOffset,
+                    segment => _incomplete.Contains(segment.BaseOffset) ? Invalid : segment.Transactions.Checksum
+                );
             if (checksums.Count == _stored.Count && checksums.All(_stored.Contains))
                 return;
             Store(checksums);

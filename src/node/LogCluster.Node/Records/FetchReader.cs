@@ -135,7 +135,9 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
     private PartitionRead ReadAsConsumer(Partition partition, FetchTarget target, int limitBytes, bool minOneBatch)
     {
         var position = new OffsetAndEpoch(target.FetchOffset, target.Wanted.LastFetchedEpoch);
-        var diverged = node.Failpoints.ReportsDivergence ? partition.Reading.FindDivergence(position, target.CurrentEpoch, AlsoFromFollower) : null;
+        var diverged = node.Failpoints.ReportsDivergence
+            ? partition.Reading.FindDivergence(position, target.CurrentEpoch, AlsoFromFollower)
+            : null;
         if (diverged is null && PreferredOver(partition, target) is { } preferred)
             return partition.Reading.Redirect(target.CurrentEpoch, preferred);
         var read = diverged

@@ -111,7 +111,12 @@ internal sealed class DirectoryRepair(string directory, bool executes, bool acce
         return true;
     }
 
-    private static void ForEachSegment(string path, KnownLog log, Action<DataFile, IDiskFile, RepairedSegment> use, CancellationToken cancellation)
+    private static void ForEachSegment(
+        string path,
+        KnownLog log,
+        Action<DataFile, IDiskFile, RepairedSegment> use,
+        CancellationToken cancellation
+    )
     {
         var segments = PosixDisk
             .Instance.ListFiles(path)

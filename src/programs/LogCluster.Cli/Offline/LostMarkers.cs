@@ -1,5 +1,4 @@
 using LogCluster.Core;
-using LogCluster.Records;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Producers;
 using LogCluster.Storage.Segments;
@@ -37,7 +36,7 @@ internal sealed class LostMarkers(string directory)
         var hasIndex = File.Exists(Path.ChangeExtension(segment.FilePath, SegmentFile.TransactionIndex));
         var entries = hasIndex ? IndexEntries.TransactionsOf(segment.FilePath) : [];
         _aborts =
-            entries is not null && _checksums.MatchesOrIsUnknown(segment.BaseOffset, Crc32C.Append(0, TransactionIndex.BytesOf([.. entries])))
+            entries is not null && _checksums.MatchesOrIsUnknown(segment.BaseOffset, entries)
                 ? entries.DistinctBy(entry => entry.LastOffset).ToDictionary(entry => entry.LastOffset, entry => entry.FirstOffset)
                 : null;
     }
@@ -74,7 +73,11 @@ internal sealed class LostMarkers(string directory)
             if (producers is null || DataFile.Of(latest!).BaseOffset < gaps[^1].Until)
                 Unknown.Add(producerId);
             else
-                CommitBefore(producerId, gaps, producers.Find(one => one.ProducerId == producerId)?.TransactionFirstOffset ?? long.MaxValue);
+                CommitBefore(
+                    producerId,
+                    gaps,
+                    producers.Find(one => one.ProducerId == producerId)?.TransactionFirstOffset ?? long.MaxValue
+                );
         }
     }
 

@@ -237,7 +237,10 @@ internal sealed record KnownLog(IReadOnlyList<EpochStart> Epochs, long EndOffset
             endOffset,
             OffsetIn(OffsetCheckpoint.CleanerFile) is not null || partition.Topic.StartsWith("__", StringComparison.Ordinal),
             new GaplessRange(PosixDisk.Instance, Path.Combine(directory, partition.ToString()))
-        ) { Lost = new(Path.Combine(directory, partition.ToString())) };
+        )
+        {
+            Lost = new(Path.Combine(directory, partition.ToString())),
+        };
 
         long? OffsetIn(string file) =>
             OffsetCheckpoint.Read(PosixDisk.Instance, Path.Combine(directory, file)).TryGetValue(partition, out var offset) ? offset : null;
