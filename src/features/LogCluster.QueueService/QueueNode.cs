@@ -5,8 +5,11 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Links;
+using LogCluster.Node.Logging;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService.Clients;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Leaders;
@@ -25,7 +28,7 @@ namespace LogCluster.QueueService;
 /// The queue service of a broker. It does nothing until the first client of the cluster has caused <c>__amqp_topology</c> to be created.
 /// From then on it runs on every broker, because one without a listener may lead queues, too. Thread-safe.
 /// </summary>
-public sealed class QueueNode : ILinkReceiver
+public sealed class QueueNode
 {
     private const int MaintenanceIntervalMs = 1_000;
     private const int MaintenancePauseMsMax = 10_000;
@@ -33,14 +36,14 @@ public sealed class QueueNode : ILinkReceiver
     /// <summary>How long shutdown waits for client acknowledgements to be stored.</summary>
     private const int DrainMsMax = 3_000;
 
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
+
     private readonly AmqpContext _node;
     private readonly NodeLinks _links;
-    private readonly QueueProvisioner _provisioner;
     private readonly TopologyLeader _topologyLeader;
     private readonly CoordinatorLeadership _leadership;
     private readonly LeaderTable _leaders;
     private readonly QueueFrontend _frontend;
-    private readonly DelaySurvey _delays;
     private readonly QueueCleaner _cleaner;
     private readonly CoordinatorBridge _transactions;
 
@@ -55,22 +58,36 @@ public sealed class QueueNode : ILinkReceiver
     public QueueNode(AmqpContext node, LeaderRouter router)
     {
         _node = node;
-        _links = new(node, router, this);
-        _provisioner = new(node, _links, router);
+        var protocol = new LinkProtocol(RpcCalls.SendLinkFrame, new LinkBodies(node.Budgets.Bodies), CallTimeout)
+        {
+            OnBreak = OnBreak,
+            OnKafkaPeer = peer => node.Runtime.Logging.Of(LogArea.Groups).LogAmqpPeerRunsKafka(peer),
+            Handled = node.Metrics?.InternalRequests,
+        };
+        _links = new(protocol, node, router);
+        var provisioner = new QueueProvisioner(node, _links, router);
+        provisioner.RegisterHandlers();
         var topology = new TopologyCache(node, _links, OnQueueDeleted, OnOptionsChanged);
-        _topologyLeader = new(node, _provisioner);
+        _topologyLeader = new(node, provisioner);
+        _topologyLeader.RegisterHandlers(_links);
         _leadership = new(_topologyLeader, _topologyLeader, node.Partitions, log => log, node.Time);
         _frontend = new(node, topology, _links, new(topology, _links, node));
-        _delays = new(topology, _links, node);
+        _frontend.RegisterHandlers();
+        var delays = new DelaySurvey(topology, _links, node);
+        _links.Route<DelayInquiry>((inquiry, call) => _links.Respond(call, delays.Serve(inquiry)));
+        _links.Handle<DelayBacklog, DelayBacklog?>(request => DelayBackpressure.ServeAsync(request, node));
         _leaders = new(
             topology,
-            _provisioner,
-            new(node, topology, _frontend.Writers, _delays, new DeadLetterQueueCreator(_frontend).Request),
+            provisioner,
+            new(node, topology, _frontend.Writers, delays, new DeadLetterQueueCreator(_frontend).Request),
             _links,
             node
         );
-        _cleaner = new(topology, node);
+        _leaders.RegisterHandlers();
+        ClusterSurvey.RegisterHandlers(_frontend, _leaders);
         _transactions = new(topology, _links, node);
+        _transactions.RegisterHandlers();
+        _cleaner = new(topology, node);
         node.Transactions.SendToQueue = _transactions.SendOutcomeAsync;
         node.Authorizer.PermitsQueueStorage = new StorageAccess(node, topology).Permits;
     }
@@ -164,90 +181,11 @@ public sealed class QueueNode : ILinkReceiver
     /// <summary>Completes after <see cref="StopAsync"/>, when nothing here changes a log any more.</summary>
     public Task WaitUntilStoppedAsync() => _cleaner.WaitUntilStoppedAsync();
 
-    void ILinkReceiver.OnMessage(Incoming message)
-    {
-        switch (message.Body)
-        {
-            case QueueUpdate update:
-                _leaders.Post(update.Queue, update.Partition, message);
-                break;
-            case QueueInquiry inquiry:
-                _leaders.Post(inquiry.Queue, inquiry.Partition, message);
-                break;
-            case QueueSkip skip:
-                _leaders.Post(skip.Queue, skip.Partition, message);
-                break;
-            case QueueHandover handover:
-                _leaders.Post(handover.Queue, handover.Partition, message);
-                break;
-            case QueueRollCall call:
-                var called = _frontend.Addresses.All.OfType<Attachment>().Where(one => one.IsTo(call.Queue, call.Partition)).ToList();
-                called.ForEach(attachment => attachment.RetryNow());
-                _links.Respond(message, new QueueRollCall { Attachments = called.ConvertAll(attachment => attachment.Id) });
-                break;
-            case ParticipantCall step:
-                _leaders.Post(step.Queue, step.Partition, message);
-                break;
-            case CoordinatorCall step:
-                _node.Spawn(async () => _links.Respond(message, await _transactions.ServeAsync(step)));
-                break;
-            case QueueRoom room:
-                _leaders.Post(room.Queue, 0, message);
-                break;
-            case DelayBacklog question:
-                _node.Spawn(async () => _links.Respond(message, await DelayBackpressure.ServeAsync(question, _node)));
-                break;
-            case DelayInquiry inquiry:
-                _links.Respond(message, _delays.Serve(inquiry));
-                break;
-            case QueueAppend append:
-                _leaders.Post(append.Queue, 0, message);
-                break;
-            case QueueReport report when _frontend.Addresses.Find(report.Attachment) is Attachment attachment:
-                attachment.OnMessage(message);
-                break;
-            case QueueReport:
-                // A leader that has paused may have read a late frame from before this node's restart, and now serves its channel.
-                _links.Announce(message.From);
-                LinkBodies.Release(message.Body);
-                break;
-            case NodeSurvey survey:
-                _node.Spawn(async () => _links.Respond(message, await ClusterSurvey.ServeAsync(survey, _frontend, _leaders)));
-                break;
-            case DirectReply reply when _frontend.Addresses.Find(reply.Address) is ReplyConsumer consumer:
-                consumer.OnMessage(message);
-                break;
-            case DirectReply:
-                LinkBodies.Release(message.Body);
-                _links.Respond(message, new QueueCounts());
-                break;
-            default:
-                Serve(message);
-                break;
-        }
-    }
-
-    void ILinkReceiver.OnBreak(NodeId peer, bool isGone)
+    private void OnBreak(NodeId peer, bool isGone)
     {
         _leaders.All.ForEach(leader => leader.OnBreak(peer, isGone));
         _frontend.Addresses.All.ForEach(address => address.OnBreak(peer, isGone));
     }
-
-    private void Serve(Incoming call) =>
-        _node.Spawn(async () =>
-        {
-            try
-            {
-                _links.Respond(
-                    call,
-                    call.Body is QueueGroupChange change ? await _provisioner.ServeAsync(change) : await _topologyLeader.ServeAsync(call)
-                );
-            }
-            catch (IOException)
-            {
-                _links.Respond(call, null);
-            }
-        });
 
     private void FollowReleases(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {

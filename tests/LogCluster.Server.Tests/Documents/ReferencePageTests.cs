@@ -46,7 +46,7 @@ public sealed class ReferencePageTests
         ("topic", ["topic.produced", "topic.fetched", "log.size"]),
         ("cause, topic", ["log.removals"]),
         ("result", ["amqp.transactions"]),
-        ("operation", ["remote.transferred"]),
+        ("operation", ["remote.transferred", "amqp.internal.requests"]),
         ("listener", ["certificate.expiration.timestamp"]),
         ("error", ["produce.errors", "fetch.errors"]),
         ("group", ["group.lag", "group.lag.records", "group.committed.offset", "group.active", "queue.accepted", "queue.oldest.age"]),

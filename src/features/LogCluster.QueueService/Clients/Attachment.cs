@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Leaders;
 using LogCluster.QueueService.Links;

@@ -4,6 +4,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
@@ -11,42 +12,53 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>Queries all live brokers for their queues and connections. Only the Try methods require every response.</summary>
 internal readonly struct ClusterSurvey(QueueFrontend frontend)
 {
-    /// <summary>Handles a survey request on this node.</summary>
-    public static async Task<SurveyResult> ServeAsync(NodeSurvey survey, QueueFrontend frontend, LeaderTable leaders)
+    /// <summary>Registers the handlers with which this node responds to surveys.</summary>
+    public static void RegisterHandlers(QueueFrontend frontend, LeaderTable leaders)
     {
-        foreach (var id in survey.Closes)
-            frontend.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, survey.Reason));
-        var connections = survey.WantsConnections ? await frontend.Connections.All.Select(open => open.DescribeAsync()).InOrderAsync() : [];
-        return new()
+        var (links, self) = (frontend.Links, frontend.Node.Self.Value);
+        links.Handle<DescribeLeaders, SurveyResult>(async request => new() { Leaders = await leaders.DescribeAsync(request.Queues) });
+        links.Handle<ListConnections, SurveyResult>(async _ =>
         {
-            MetadataOffset = frontend.Node.Image.NextOffset,
-            LimitUsage = survey.Limit is [var user, var host, var name]
-                ? SessionAdmission.UsageOf(new(CatalogKind.Limit, user, host, name), frontend)
-                : 0,
-            HasClientId = survey.ClientId is [var virtualHost, var clientId] && frontend.ClientIds.ContainsKey((virtualHost, clientId)),
-            Node = survey.WantsMemory || survey.ClientId is [_, ..] || survey.Limit is [_, ..] ? frontend.Node.Self.Value : 0,
-            ResidentBytes = survey.WantsMemory ? Environment.WorkingSet : 0,
-            Leaders = await leaders.DescribeAsync(survey.Queues),
-            Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()],
-        };
+            var connections = await frontend.Connections.All.Select(open => open.DescribeAsync()).InOrderAsync();
+            return new() { Connections = [.. connections.OfType<SurveyResult.ConnectionFacts>()] };
+        });
+        Handle<CloseConnections>(request =>
+        {
+            foreach (var id in request.Connections)
+                frontend.Connections.Find(id)?.PostClose(new(ReplyCode.ConnectionForced, request.Reason));
+            return new();
+        });
+        Handle<DescribeMemory>(_ => new() { Node = self, ResidentBytes = Environment.WorkingSet });
+        Handle<CountLimitUsage>(limit =>
+            new()
+            {
+                Node = self,
+                LimitUsage = SessionAdmission.UsageOf(new(CatalogKind.Limit, limit.User, limit.VirtualHost, limit.Name), frontend),
+            }
+        );
+        Handle<FindClientId>(id => new() { Node = self, HasClientId = frontend.ClientIds.ContainsKey((id.VirtualHost, id.ClientId)) });
+        Handle<DescribeMetadataOffset>(_ => new() { MetadataOffset = frontend.Node.Image.NextOffset });
+
+        void Handle<T>(Func<T, SurveyResult> serve)
+            where T : SurveyOperation => links.Handle<T, SurveyResult>(request => Task.FromResult(serve(request)));
     }
 
     public async Task<ILookup<Uuid, SurveyResult.LeaderFacts>> LeadersAsync(List<AmqpQueue> queues) =>
-        (await AskAsync(new() { Queues = queues.ConvertAll(queue => queue.Id) }))
+        (await AskAsync(new DescribeLeaders(queues.ConvertAll(queue => queue.Id))))
             .SelectMany(result => result?.Leaders ?? [])
             .ToLookup(leader => leader.Queue);
 
     /// <summary>Lists the connections of a virtual host, or of all; null if a live node did not respond.</summary>
     public async Task<List<SurveyResult.ConnectionFacts>?> TryListConnectionsAsync(string? host)
     {
-        var results = await AskAsync(new() { WantsConnections = true });
+        var results = await AskAsync(new ListConnections());
         return results.Contains(null)
             ? null
             : [.. results.SelectMany(result => result!.Connections).Where(connection => host is null || connection.VirtualHost == host)];
     }
 
     public async Task<Dictionary<NodeId, long>> ResidentBytesAsync() =>
-        (await AskAsync(new() { WantsMemory = true }))
+        (await AskAsync(new DescribeMemory()))
             .Where(result => result?.ResidentBytes > 0)
             .ToDictionary(result => new NodeId(result!.Node), result => result!.ResidentBytes);
 
@@ -54,7 +66,7 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
     public async Task<int> UsageElsewhereAsync(CatalogKey limit)
     {
         var self = frontend.Node.Self.Value;
-        return (await AskAsync(new() { Limit = [limit.User, limit.VirtualHost, limit.Name] })).Sum(result =>
+        return (await AskAsync(new CountLimitUsage(limit.User, limit.VirtualHost, limit.Name))).Sum(result =>
             result is null || result.Node == self ? 0 : result.LimitUsage
         );
     }
@@ -62,7 +74,7 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
     /// <summary>Returns the other nodes that have claimed a client id; null if a live node did not respond.</summary>
     public async Task<List<int>?> TryFindClaimsAsync((string VirtualHost, string ClientId) key)
     {
-        var results = await AskAsync(new() { ClientId = [key.VirtualHost, key.ClientId] });
+        var results = await AskAsync(new FindClientId(key.VirtualHost, key.ClientId));
         return results.Contains(null)
             ? null
             : [.. results.Where(result => result!.HasClientId).Select(result => result!.Node).Except([frontend.Node.Self.Value])];
@@ -70,15 +82,15 @@ internal readonly struct ClusterSurvey(QueueFrontend frontend)
 
     /// <summary>Closes connections across the cluster. Returns false if a broker did not respond.</summary>
     public async Task<bool> TryCloseAsync(List<SurveyResult.ConnectionFacts> connections, string reason) =>
-        !(await AskAsync(new() { Closes = connections.ConvertAll(connection => connection.Id), Reason = reason })).Contains(null);
+        !(await AskAsync(new CloseConnections(connections.ConvertAll(connection => connection.Id), reason))).Contains(null);
 
     public async Task<bool> AllHaveMetadataAsync(long offset) =>
-        (await AskAsync(new())).TrueForAll(result => result?.MetadataOffset >= offset);
+        (await AskAsync(new DescribeMetadataOffset())).TrueForAll(result => result?.MetadataOffset >= offset);
 
     /// <summary>
     /// Sends a survey to all live LogCluster brokers; a null entry means no response. Kafka brokers serve no AMQP and are skipped.
     /// </summary>
-    private async Task<List<SurveyResult?>> AskAsync(NodeSurvey survey)
+    private async Task<List<SurveyResult?>> AskAsync(SurveyOperation survey)
     {
         var (node, links) = (frontend.Node, frontend.Links);
         var brokers = node.Image.Brokers.Keys.Where(broker => node.IsLive(broker) && !links.RunsKafka(broker)).ToList();

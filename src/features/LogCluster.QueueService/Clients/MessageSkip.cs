@@ -1,6 +1,7 @@
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Topologies;
 
@@ -18,7 +19,7 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         var queue = session.Readable(request.Queue);
         if (queue.IsInMemory || request.Partition < 0 || request.Partition >= queue.PartitionCount(session.Node.Image))
             throw AmqpException.Precondition($"{queue} is temporary, or has no partition {request.Partition}");
-        var found = await CallLeaderAsync(queue, new());
+        var found = await CallLeaderAsync(queue, new ReadMessage(queue.Id, request.Partition, request.Offset));
         if (!found.IsPending)
             throw Gone(queue);
         var route = new ForwardingRoute(queue, queue.Options, session.Topology, session.Node);
@@ -43,7 +44,8 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         if (request.Target is not null)
             await ParkAsync(queue, letter, targets[0]);
         var outcome = deadLetters ? Settlement.Rejected : Settlement.Accepted;
-        if (!(await CallLeaderAsync(queue, new() { Outcome = (sbyte)outcome, LeaderEpoch = found.LeaderEpoch })).IsPending)
+        var skip = new SkipMessage(queue.Id, request.Partition, request.Offset, found.LeaderEpoch, outcome);
+        if (!(await CallLeaderAsync(queue, skip)).IsPending)
             throw Gone(queue, request.Target is null ? "" : $"; a copy is in {targets[0]}");
         session.Permissions.Audit($"skipped offset {request.Offset} of {queue}");
         return targets;
@@ -81,14 +83,11 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
             throw AmqpException.Precondition($"{target} rejected the message, so it was not skipped");
     }
 
-    private Task<QueueSkip> CallLeaderAsync(AmqpQueue queue, QueueSkip skip)
-    {
-        (skip.Queue, skip.Partition, skip.Offset) = (queue.Id, request.Partition, request.Offset);
-        return session.Waits.RetryAsync(
-            () => session.QueueFrontend.Links.CallAsync<QueueSkip>(queue.LeaderOf(skip.Partition, session.Node), skip),
+    private Task<QueueSkip> CallLeaderAsync(AmqpQueue queue, LeaderOperation call) =>
+        session.Waits.RetryAsync(
+            () => session.QueueFrontend.Links.CallAsync<QueueSkip>(queue.LeaderOf(call.Partition, session.Node), call),
             "the leader of a queue"
         );
-    }
 }
 
 /// <param name="Target">The queue in which to park the message; null for the dead-letter exchange, if there is one.</param>

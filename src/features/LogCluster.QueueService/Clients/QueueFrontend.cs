@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using LogCluster.Core;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -27,6 +28,46 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
     public Committer Committer { get; } = new(Topology, Links, Node);
 
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
+
+    /// <summary>Routes the link messages for channels to their <see cref="Addresses"/>.</summary>
+    public void RegisterHandlers()
+    {
+        Links.Route<QueueReport>(OnReport);
+        Links.Route<DirectReply>(OnReply);
+        Links.Route<QueueRollCall>(OnRollCall);
+    }
+
+    private void OnReport(QueueReport report, Incoming message)
+    {
+        if (Addresses.Find(report.Attachment) is Attachment attachment)
+        {
+            attachment.OnMessage(message);
+            return;
+        }
+
+        // A leader that has paused may have read a late frame from before this node's restart, and now serves its channel.
+        Links.Announce(message.From);
+        LinkBodies.Release(report);
+    }
+
+    private void OnReply(DirectReply reply, Incoming call)
+    {
+        if (Addresses.Find(reply.Address) is ReplyConsumer consumer)
+        {
+            consumer.OnMessage(call);
+            return;
+        }
+
+        LinkBodies.Release(reply);
+        Links.Respond(call, new QueueCounts());
+    }
+
+    private void OnRollCall(QueueRollCall request, Incoming call)
+    {
+        var attachments = Addresses.All.OfType<Attachment>().Where(one => one.IsTo(request.Queue, request.Partition)).ToList();
+        attachments.ForEach(attachment => attachment.RetryNow());
+        Links.Respond(call, new QueueRollCall { Attachments = attachments.ConvertAll(attachment => attachment.Id) });
+    }
 }
 
 /// <summary>The thread-safe interface of an open connection.</summary>

@@ -4,6 +4,7 @@ using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
@@ -333,12 +334,7 @@ internal sealed class QueueOperations(ClientSession session)
             .Select(index =>
                 session.QueueFrontend.Links.CallAsync<QueueCounts>(
                     queue.LeaderOf(index, Node),
-                    new QueueInquiry
-                    {
-                        Queue = queue.Id,
-                        Partition = index,
-                        Purges = purges,
-                    }
+                    purges ? new PurgeMessages(queue.Id, index) : new CountMessages(queue.Id, index)
                 )
             )
             .InOrderAsync();

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;
@@ -45,7 +46,27 @@ internal sealed class LeaderTable(
         }
     }
 
-    public void Post(Uuid queue, int partition, Incoming message)
+    /// <summary>Routes the link messages for queue leaders to their loops.</summary>
+    public void RegisterHandlers()
+    {
+        links.Route<QueueUpdate>((update, message) => Post(update.Queue, update.Partition, message));
+        links.Route<QueueHandover>((handover, message) => Post(handover.Queue, handover.Partition, message));
+        links.Route<QueueRoom>((room, message) => Post(room.Queue, partition: 0, message));
+        links.Route<QueueAppend>((append, message) => Post(append.Queue, partition: 0, message));
+        links.Route<CountMessages>(Post);
+        links.Route<PurgeMessages>(Post);
+        links.Route<ReadMessage>(Post);
+        links.Route<SkipMessage>(Post);
+        links.Route<PrepareSettlements>(Post);
+        links.Route<CommitSettlements>(Post);
+        links.Route<StageMessages>(Post);
+        links.Route<CommitPrepared>(Post);
+        links.Route<AbortPrepared>(Post);
+    }
+
+    private void Post(LeaderOperation operation, Incoming message) => Post(operation.Queue, operation.Partition, message);
+
+    private void Post(Uuid queue, int partition, Incoming message)
     {
         // No change of the metadata would announce the death of a node that is fenced already.
         var isTaken = node.IsLive(message.From) && Open(queue, partition)?.TryPost(message) == true;
@@ -205,7 +226,7 @@ internal sealed class LeaderTable(
                 return;
             // The partition may be new, or a loss of power may have taken its state.
             if (store is TopicStore { LacksState: true } && topology.FindQueue(queue.Id) is not null)
-                await provisioner.TryChangeGroupAsync(queue, GroupStep.Create);
+                await provisioner.TryCreateGroupAsync(queue);
             await node.PauseAsync(FailurePauseMs);
         }
         finally

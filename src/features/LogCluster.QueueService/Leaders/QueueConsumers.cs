@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Messages;

@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Forwarding;
 using LogCluster.QueueService.Links;
@@ -287,14 +288,14 @@ internal sealed class QueueLeader
             case QueueUpdate update:
                 await UpdateAsync(message, update);
                 break;
-            case QueueInquiry or QueueRoom or QueueSkip:
+            case CountMessages or PurgeMessages or QueueRoom or ReadMessage or SkipMessage:
                 _pendingRequests.Add(message);
                 break;
             case QueueAppend append:
                 _links.Respond(message, new QueueCounts { Messages = _store.Append(append.Contents) });
                 LinkBodies.Release(append);
                 break;
-            case ParticipantCall call:
+            case ParticipantOperation call:
                 _transactions.Receive(message, call);
                 break;
             case QueueHandover former:
@@ -402,7 +403,7 @@ internal sealed class QueueLeader
             if (!IsOpen || !await TryRespondAsync(request))
                 _pendingRequests[keptCount++] = request;
             else
-                hasChangedHead |= request.Body is QueueUpdate or QueueSkip or QueueInquiry { Purges: true };
+                hasChangedHead |= request.Body is QueueUpdate or SkipMessage or PurgeMessages;
         }
 
         _pendingRequests.RemoveRange(keptCount, _pendingRequests.Count - keptCount);
@@ -412,11 +413,11 @@ internal sealed class QueueLeader
 
     private async ValueTask<bool> TryRespondAsync(Incoming request)
     {
-        if (request.Body is not (QueueInquiry { Purges: true } or QueueRoom))
+        if (request.Body is not (PurgeMessages or QueueRoom))
             _lifetime.OnUsed();
         switch (request.Body)
         {
-            case QueueInquiry inquiry:
+            case CountMessages or PurgeMessages:
                 // A queue that may have confirmed messages must not seem empty, or purged.
                 var uncertainCount = _store.UncertainCount;
                 var counts = new QueueCounts
@@ -424,11 +425,15 @@ internal sealed class QueueLeader
                     Messages = uncertainCount + _store.Drive(window => window.ReadyCount),
                     Consumers = _consumers.ConsumerCount,
                 };
-                var isDone = !inquiry.Purges || (uncertainCount == 0 && await PurgeAsync(counts));
+                var isDone = request.Body is CountMessages || (uncertainCount == 0 && await PurgeAsync(counts));
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
                 _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
                 return true;
-            case QueueSkip skip:
+            case ReadMessage read:
+                var found = Read(read.Offset);
+                _router.AfterArrival(() => _links.Respond(request, found));
+                return true;
+            case SkipMessage skip:
                 var result = await SkipAsync(skip);
                 _router.AfterArrival(() => _links.Respond(request, result));
                 return true;
@@ -453,21 +458,25 @@ internal sealed class QueueLeader
         }
     }
 
-    /// <summary>Reads or settles one message, even if a consumer holds it. Returns null if the sender should retry.</summary>
-    private async Task<QueueSkip?> SkipAsync(QueueSkip skip)
+    private bool IsSkippable(long offset) =>
+        _store.Drive(window => window.IsPending(offset) && !window.Consumers.Prepared.Contains(offset));
+
+    /// <summary>Settles one message, even if a consumer holds it. Returns null if the sender should retry.</summary>
+    private async Task<QueueSkip?> SkipAsync(SkipMessage skip)
     {
-        if (!_store.Drive(window => window.IsPending(skip.Offset) && !window.Consumers.Prepared.Contains(skip.Offset)))
+        if (!IsSkippable(skip.Offset) || !_store.IsSame(skip.Offset, skip.LeaderEpoch))
             return new();
-        if (skip.Outcome >= 0)
-        {
-            if (!_store.IsSame(skip.Offset, skip.LeaderEpoch))
-                return new();
-            _ = _store.Drive(window => window.Consumers.Settle(new(), [(skip.Offset, (Settlement)skip.Outcome)]));
-            return await _store.StoreAsync() ? new() { IsPending = true } : null;
-        }
+        _ = _store.Drive(window => window.Consumers.Settle(new(), [(skip.Offset, skip.Outcome)]));
+        return await _store.StoreAsync() ? new() { IsPending = true } : null;
+    }
+
+    private QueueSkip? Read(long offset)
+    {
+        if (!IsSkippable(offset))
+            return new();
         try
         {
-            return _store.Read([skip.Offset]).Select(read => read.Message?.Unpooled()).First() is { } message
+            return _store.Read([offset]).Select(read => read.Message?.Unpooled()).First() is { } message
                 ? new()
                 {
                     IsPending = true,

@@ -1,3 +1,4 @@
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Stores;
 
 namespace LogCluster.QueueService.Leaders;
@@ -20,10 +20,9 @@ internal sealed class StagedMessages(IQueueStore store, MemoryBudget budget)
     public bool IsBlocked => _committed.Count > 0;
 
     /// <summary>Retains the messages of a request, unless it is a retry. A retriable error applies backpressure.</summary>
-    public ErrorCode Stage(ParticipantCall call)
+    public ErrorCode Stage(StageMessages call)
     {
-        var producer = (call.ProducerId, call.ProducerEpoch);
-        var staged = _undecided.GetValueOrDefault(producer) ?? [];
+        var staged = _undecided.GetValueOrDefault(call.Producer) ?? [];
         if (call.StagedCount != staged.Count)
             return call.StagedCount < staged.Count ? ErrorCode.None : ErrorCode.OutOfOrderSequenceNumber;
         if (IsBlocked)
@@ -33,7 +32,7 @@ internal sealed class StagedMessages(IQueueStore store, MemoryBudget budget)
             return ErrorCode.MessageTooLarge;
         _memory.Set(bytes);
         staged.AddRange(call.Contents.Select(content => BodyPool.Retain(content)));
-        _undecided[producer] = staged;
+        _undecided[call.Producer] = staged;
         return ErrorCode.None;
     }
 

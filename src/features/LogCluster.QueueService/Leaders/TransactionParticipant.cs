@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
@@ -40,13 +41,15 @@ internal sealed class TransactionParticipant(
         }
     }
 
-    public void Receive(Incoming request, ParticipantCall call)
+    public void Receive(Incoming request, ParticipantOperation call)
     {
-        var error = (ParticipantStep)call.Step switch
+        var error = call switch
         {
-            ParticipantStep.Prepare or ParticipantStep.CommitOnePhase => Prepare(call),
-            ParticipantStep.Stage => Stage(call),
-            ParticipantStep.Commit or ParticipantStep.Abort => Complete(call),
+            PrepareSettlements prepare => Prepare(prepare.TransactionalId, call.Producer, prepare.Settled),
+            CommitSettlements commit => Prepare(transactionalId: null, call.Producer, commit.Settled),
+            StageMessages stage => Stage(stage),
+            CommitPrepared => Complete(call.Producer, isCommit: true),
+            AbortPrepared => Complete(call.Producer, isCommit: false),
             _ => ErrorCode.InvalidRequest,
         };
         LinkBodies.Release(call);
@@ -74,39 +77,38 @@ internal sealed class TransactionParticipant(
     private void Track((long Id, short Epoch) producer, string transactionalId) =>
         _undecided[producer] = (transactionalId, node.MonotonicMs + CommitAttempts.TimeoutMs);
 
-    private ErrorCode Prepare(ParticipantCall call)
+    /// <param name="transactionalId">Null for a one-phase commit, which applies the settlements immediately.</param>
+    private ErrorCode Prepare(string? transactionalId, (long Id, short Epoch) producer, List<ParticipantCall.EnlistedSettlement> enlisted)
     {
-        if (!call.Settled.TrueForAll(settled => store.IsSame(settled.Offset, settled.LeaderEpoch)))
+        if (!enlisted.TrueForAll(settled => store.IsSame(settled.Offset, settled.LeaderEpoch)))
             return ErrorCode.InvalidRecordState;
-        foreach (var settled in call.Settled.Where(settled => !settled.Annotations.IsEmpty))
+        foreach (var settled in enlisted.Where(settled => !settled.Annotations.IsEmpty))
             consumers.Annotate(new() { Offset = settled.Offset, Annotations = settled.Annotations });
-        var producer = (call.ProducerId, call.ProducerEpoch);
-        var owners = call.Settled.Select(settled => (settled.Offset, settled.Attachment)).ToHashSet();
-        var settlements = call.Settled.ConvertAll(settled => (settled.Offset, (Settlement)settled.Outcome));
-        var isOnePhase = call.Step == (sbyte)ParticipantStep.CommitOnePhase;
+        var owners = enlisted.Select(settled => (settled.Offset, settled.Attachment)).ToHashSet();
+        var settlements = enlisted.ConvertAll(settled => (settled.Offset, (Settlement)settled.Outcome));
+        var isOnePhase = transactionalId is null;
         return store.Drive(window =>
         {
-            var error = window.Consumers.Prepared.Prepare(call.TransactionalId, producer, settlements, IsOwn, isOnePhase);
+            var error = window.Consumers.Prepared.Prepare(transactionalId ?? "", producer, settlements, IsOwn, isOnePhase);
             if (error == ErrorCode.None && isOnePhase)
                 consumers.Meter.Add(QueueEvent.Ack, window.Consumers.Prepared.CommitOnePhase(producer));
             else if (error == ErrorCode.None)
-                Track(producer, call.TransactionalId);
+                Track(producer, transactionalId!);
             return error;
         });
 
         bool IsOwn(long offset, Holder holder) => holder is AttachedChannel channel && owners.Contains((offset, channel.Id));
     }
 
-    private ErrorCode Stage(ParticipantCall call)
+    private ErrorCode Stage(StageMessages call)
     {
-        Track((call.ProducerId, call.ProducerEpoch), call.TransactionalId);
+        Track(call.Producer, call.TransactionalId);
         _staged ??= new(store, node.Budgets.AmqpTemporary.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal));
         return _staged.Stage(call);
     }
 
-    private ErrorCode Complete(ParticipantCall call)
+    private ErrorCode Complete((long Id, short Epoch) producer, bool isCommit)
     {
-        var (producer, isCommit) = ((call.ProducerId, call.ProducerEpoch), call.Step == (sbyte)ParticipantStep.Commit);
         _undecided.Remove(producer);
         _staged?.Complete(producer, isCommit);
         var applies = isCommit || !node.Failpoints.RequeuesAborted;
@@ -119,16 +121,8 @@ internal sealed class TransactionParticipant(
     /// </summary>
     private async Task AbortAsync((long Id, short Epoch) producer, string transactionalId)
     {
-        if (await CoordinatorBridge.InitializeAsync(transactionalId, links, node) is not { Code: 0 })
+        if (await CoordinatorBridge.CallAsync(new InitializeProducer(transactionalId), links, node) is not { Code: 0 })
             return;
-        var abort = new ParticipantCall
-        {
-            Step = (sbyte)ParticipantStep.Abort,
-            Queue = queue.Id,
-            Partition = partition,
-            ProducerId = producer.Id,
-            ProducerEpoch = producer.Epoch,
-        };
-        links.Send(node.Self, abort);
+        links.Send(node.Self, new AbortPrepared(queue.Id, partition, producer));
     }
 }

@@ -1,38 +1,40 @@
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 
 namespace LogCluster.QueueService.Links;
 
 /// <summary>
-/// Manages the pooled bodies in reports, appends, staged messages and direct replies. Such a link message owns their leases. Sending
-/// transfers it to the receiver, which must call <see cref="Release"/>.
+/// Encodes the link messages of the queue service. Reports, appends, staged messages and direct replies own the leases of their pooled
+/// bodies. Sending transfers those leases to the receiver, which must call <see cref="Release"/>.
 /// </summary>
-internal static class LinkBodies
+internal sealed class LinkBodies(BodyPool pool) : ILinkCodec
 {
     /// <summary>Releases the bodies of a link message, if it has any.</summary>
     public static void Release(IMessage? message)
     {
         (message as QueueReport)?.Deliveries.ForEach(static delivery => BodyPool.Release(delivery.Content));
         (message as QueueAppend)?.Contents.ForEach(BodyPool.Release);
-        (message as ParticipantCall)?.Contents.ForEach(BodyPool.Release);
+        (message as StageMessages)?.Contents.ForEach(BodyPool.Release);
         if (message is DirectReply reply)
             BodyPool.Release(reply.Content);
     }
 
-    /// <summary>Encodes a message for another node and releases its bodies. The caller must release the result.</summary>
-    public static (sbyte Kind, ReadOnlyMemory<byte> Bytes) Encode(IMessage? message, BodyPool pool)
+    void ILinkCodec.Release(IMessage message) => Release(message);
+
+    public (sbyte Kind, ReadOnlyMemory<byte> Bytes) Encode(IMessage message)
     {
-        if (message is null)
-            return MessageKinds.Encode(message);
+        var packed = message is LinkOperation operation ? SharedLayouts.Pack(operation) : message;
         using var writer = new WireWriter();
-        VersionPrefix.Write(writer, message, version: 0);
+        VersionPrefix.Write(writer, packed, version: 0);
         Release(message);
-        return (MessageKinds.KindOf(message), pool.Copy(writer.WrittenSpan));
+        return (MessageKinds.KindOf(packed), pool.Copy(writer.WrittenSpan));
     }
 
-    /// <summary>Decodes a message so that it outlives the received frame. Returns null if it is malformed or unknown.</summary>
-    public static IMessage? Decode(sbyte kind, ReadOnlyMemory<byte> bytes, BodyPool pool)
+    public IMessage? Decode(sbyte kind, ReadOnlyMemory<byte> bytes) => SharedLayouts.Unpack(DecodeCopy(kind, bytes));
+
+    private IMessage? DecodeCopy(sbyte kind, ReadOnlyMemory<byte> bytes)
     {
         if (bytes.Length < pool.PooledBytesMin)
             return MessageKinds.Decode(kind, bytes.Span);

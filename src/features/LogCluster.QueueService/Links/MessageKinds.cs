@@ -7,9 +7,6 @@ namespace LogCluster.QueueService.Links;
 /// </summary>
 internal static class MessageKinds
 {
-    /// <summary>The type id of an empty response, which means that the node cannot serve the call now.</summary>
-    private const sbyte None = -1;
-
     private static readonly (Type Type, Func<IMessage, byte[]> Encode, Func<ReadOnlyMemory<byte>, IMessage?> Decode)[] All =
     [
         Kind<ExchangeRecord>(),
@@ -41,10 +38,8 @@ internal static class MessageKinds
         Kind<DelayInquiry>(),
     ];
 
-    public static (sbyte Kind, byte[] Bytes) Encode(IMessage? message)
+    public static (sbyte Kind, byte[] Bytes) Encode(IMessage message)
     {
-        if (message is null)
-            return (None, []);
         var kind = KindOf(message);
         return (kind, All[kind].Encode(message));
     }

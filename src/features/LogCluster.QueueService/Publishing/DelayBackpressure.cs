@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Publishing;

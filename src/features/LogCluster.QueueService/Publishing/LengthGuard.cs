@@ -1,6 +1,6 @@
 using LogCluster.DeliveryEngine.Queues;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using LogCluster.Core;
+using LogCluster.Node.Links;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

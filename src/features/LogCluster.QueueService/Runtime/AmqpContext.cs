@@ -11,6 +11,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Links;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Quotas;
 using LogCluster.Node.Records;
@@ -21,7 +22,7 @@ using LogCluster.Node.Settings;
 namespace LogCluster.QueueService.Runtime;
 
 /// <summary>The node services that the queue service depends on. Thread-safe.</summary>
-public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplication replication, LiveConfig live)
+public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplication replication, LiveConfig live) : ILinkHost
 {
     /// <summary>The client id of all AMQP clients for quota purposes.</summary>
     public const string ClientId = QueueResources.ClientId;

@@ -35,6 +35,13 @@ public sealed class AmqpMetrics(Meter meter)
             "AMQP 1.0 transactions that were not empty, by result: committed, rolled_back, failed or unknown."
         );
 
+    public Counter<long> InternalRequests { get; } =
+        meter.CreateCounter<long>(
+            "logcluster.amqp.internal.requests",
+            null,
+            "Requests that the queue service received from any node, including its own."
+        );
+
     public Counter<long> Unroutable { get; } =
         meter.CreateCounter<long>("logcluster.amqp.unroutable", null, "Published messages that were unroutable.");
 

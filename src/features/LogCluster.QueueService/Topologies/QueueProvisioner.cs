@@ -7,6 +7,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -49,13 +50,13 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         {
             if (QueueResources.QueueIdOf(GroupOf(queue), node.Image) is not null)
                 return GroupExists(queue.Record.Resource);
-            if (await TryChangeGroupAsync(queue, GroupStep.CheckUnused) is not { Refusal: 0 } and var used)
+            if (await CallCoordinatorAsync(new CheckGroupUnused(queue.Record.Resource)) is not { Refusal: 0 } and var used)
                 return used;
             if (await MarkGroupAsync(queue, $"{queue.Id}") is not ErrorCode.None and var error)
                 return Outcome(error, $"the group of {queue} cannot be configured");
         }
 
-        return OwnsGroup(queue) ? await TryChangeGroupAsync(queue, GroupStep.Create) : null;
+        return OwnsGroup(queue) ? await TryCreateGroupAsync(queue) : null;
     }
 
     /// <summary>
@@ -77,7 +78,7 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         var unmarking = Task.CompletedTask;
         if (OwnsGroup(queue))
         {
-            if (await TryChangeGroupAsync(queue, GroupStep.Delete) is null)
+            if (await CallCoordinatorAsync(new DeleteQueueGroup(queue.Record.Resource)) is null)
                 return false;
             unmarking = MarkGroupAsync(queue, id: null);
         }
@@ -96,42 +97,42 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         return !OwnsGroup(queue) && OwnTopics(queue) is [];
     }
 
-    public Task<ChangeResult?> TryChangeGroupAsync(AmqpQueue queue, GroupStep step)
+    public Task<ChangeResult?> TryCreateGroupAsync(AmqpQueue queue) =>
+        CallCoordinatorAsync(new CreateQueueGroup(queue.Record.Resource, TopicIdOf(queue)));
+
+    /// <summary>Registers the handlers that run on the group coordinator.</summary>
+    public void RegisterHandlers()
     {
-        var change = new QueueGroupChange
-        {
-            GroupId = queue.Record.Resource,
-            TopicId = TopicIdOf(queue),
-            Step = (sbyte)step,
-        };
-        var coordinator = router.ShardOf(SystemTopic.Offsets, change.GroupId) is { } shard ? router.LeaderOf(shard) : null;
-        return links.CallAsync<ChangeResult>(coordinator ?? NodeId.None, change);
+        links.Handle<CheckGroupUnused, ChangeResult?>(request => CheckGroupUnusedAsync(request.GroupId));
+        links.Handle<CreateQueueGroup, ChangeResult?>(request => CreateGroupAsync(request.GroupId, request.TopicId));
+        links.Handle<DeleteQueueGroup, ChangeResult?>(request => DeleteGroupAsync(request.GroupId));
     }
 
-    /// <summary>Checks, creates or deletes a queue's share group. Runs on the group coordinator.</summary>
-    public async Task<ChangeResult?> ServeAsync(QueueGroupChange change)
+    private Task<ChangeResult?> CallCoordinatorAsync(GroupOperation request)
     {
-        var groups = node.Queues.Groups;
-        switch ((GroupStep)change.Step)
-        {
-            case GroupStep.CheckUnused:
-                var (error, partitions) = await groups.PartitionsOfAsync(change.GroupId);
-                var isUsed = partitions.Any(partition => node.Image.TopicNamesById.ContainsKey(partition.TopicId));
-                return isUsed ? GroupExists(change.GroupId) : Outcome(error, "the group of the queue cannot be read");
-            case GroupStep.Create:
-                return node.Image.FindTopic(change.TopicId) is { } topic ? await CreateGroupAsync(change.GroupId, topic) : null;
-            default:
-                // A group stays if it has members of Kafka's protocol, or has turned out to be of another type.
-                var fault = await groups.DeleteOffsetsAsync(change.GroupId, topicIds: null);
-                var deleted = fault?.Code
-                    ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [change.GroupId] })).Results[0].ErrorCode;
-                return Outcome(deleted, "the group of the queue cannot be deleted");
-        }
+        var coordinator = router.ShardOf(SystemTopic.Offsets, request.GroupId) is { } shard ? router.LeaderOf(shard) : null;
+        return links.CallAsync<ChangeResult>(coordinator ?? NodeId.None, request);
     }
 
-    /// <summary>Initializes the share state of each partition that has none.</summary>
-    private async Task<ChangeResult?> CreateGroupAsync(string groupId, TopicImage topic)
+    private async Task<ChangeResult?> CheckGroupUnusedAsync(string groupId)
     {
+        var (error, partitions) = await node.Queues.Groups.PartitionsOfAsync(groupId);
+        var isUsed = partitions.Any(partition => node.Image.TopicNamesById.ContainsKey(partition.TopicId));
+        return isUsed ? GroupExists(groupId) : Outcome(error, "the group of the queue cannot be read");
+    }
+
+    /// <summary>Deletes a group, unless it has Kafka clients as members or is not a share group.</summary>
+    private async Task<ChangeResult?> DeleteGroupAsync(string groupId)
+    {
+        var fault = await node.Queues.Groups.DeleteOffsetsAsync(groupId, topicIds: null);
+        var error = fault?.Code ?? (await node.Groups.DeleteGroupsAsync(new() { GroupsNames = [groupId] })).Results[0].ErrorCode;
+        return Outcome(error, "the group of the queue cannot be deleted");
+    }
+
+    private async Task<ChangeResult?> CreateGroupAsync(string groupId, Uuid topicId)
+    {
+        if (node.Image.FindTopic(topicId) is not { } topic)
+            return null;
         var partitions = topic.Partitions.Keys.ToDictionary(index => new TopicIdPartition(topic.Id, index), _ => ShareState.NoOffset);
         var error = (await node.Queues.Groups.AlterOffsetsAsync(groupId, partitions))?.Code ?? ErrorCode.None;
         if (error == ErrorCode.NonEmptyGroup)
@@ -318,12 +319,4 @@ internal sealed class QueueProvisioner(AmqpContext node, NodeLinks links, Leader
         };
 
     private static ChangeResult Refusal(string text) => TopologyMachine.Refusal(ReplyCode.PreconditionFailed, text);
-}
-
-/// <summary>The operations on a queue's share group. The numeric values are part of the wire format.</summary>
-internal enum GroupStep : sbyte
-{
-    CheckUnused,
-    Create,
-    Delete,
 }

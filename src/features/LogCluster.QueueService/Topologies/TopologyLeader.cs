@@ -4,9 +4,9 @@ using LogCluster.Core.Waiting;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
+using LogCluster.Node.Links;
 using LogCluster.Node.Logging;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Replication;
 using Microsoft.Extensions.Logging;
@@ -73,28 +73,37 @@ internal sealed class TopologyLeader : CoordinatorContext, ICoordinator
 
     public override void OnLoaded(PartitionList partitions, int count, Duration duration) => Log.LogAmqpTopologyLoaded(count, duration);
 
-    /// <summary>Responds to a node's call. Returns null if that node should try again.</summary>
-    public async Task<IMessage?> ServeAsync(Incoming call)
+    /// <summary>Registers the handlers of topology fetches and changes. They return null unless this node leads the topology.</summary>
+    public void RegisterHandlers(NodeLinks links)
+    {
+        links.Handle<TopologyFetch, TopologyBatches?>(
+            async (fetch, from) => _leases is { } leases ? await leases.FetchAsync(from, fetch) : null
+        );
+        links.Handle<ExchangeRecord, ChangeResult?>(exchange => ServeChangeAsync(machine => machine.Declare(exchange), _ => null));
+        links.Handle<PolicyRecord, ChangeResult?>(policy => ServeChangeAsync(machine => machine.Declare(policy), _ => null));
+        links.Handle<BindingRecord, ChangeResult?>(binding => ServeChangeAsync(machine => machine.Declare(binding), _ => null));
+        links.Handle<QueueRecord, ChangeResult?>(queue =>
+            ServeChangeAsync(machine => machine.Declare(queue), state => state.FindQueue(queue.VirtualHost, queue.Name))
+        );
+        links.Handle<TopologyRemoval, ChangeResult?>(
+            (removal, from) => ServeChangeAsync(machine => machine.Remove(removal, from), state => state.Find(removal.Id))
+        );
+        links.Handle<TopologyBarrier, ChangeResult?>(async barrier =>
+            _leases is { } leases ? await ConfirmAsync(leases, barrier.Offset) : null
+        );
+    }
+
+    private async Task<ChangeResult?> ServeChangeAsync(Func<TopologyMachine, ChangeResult?> command, Func<Topology, Destination?> subject)
     {
         if (_leases is not { } leases)
             return null;
-        if (call.Body is TopologyFetch fetch)
-            return await leases.FetchAsync(call.From, fetch);
-        var result = call.Body switch
-        {
-            ExchangeRecord exchange => await ChangeAsync(machine => machine.Declare(exchange), _ => null),
-            PolicyRecord policy => await ChangeAsync(machine => machine.Declare(policy), _ => null),
-            BindingRecord binding => await ChangeAsync(machine => machine.Declare(binding), _ => null),
-            QueueRecord queue => await ChangeAsync(
-                machine => machine.Declare(queue),
-                state => state.FindQueue(queue.VirtualHost, queue.Name)
-            ),
-            TopologyRemoval removal => await ChangeAsync(machine => machine.Remove(removal, call.From), state => state.Find(removal.Id)),
-            _ => new(),
-        };
-        if (result is not { Refusal: 0 })
-            return result;
-        var offset = (call.Body as TopologyBarrier)?.Offset ?? leases.CommittedOffset;
+        var result = await ChangeAsync(command, subject);
+        return result is { Refusal: 0 } ? await ConfirmAsync(leases, leases.CommittedOffset) : result;
+    }
+
+    /// <summary>Waits until all lease holders know the topology below an offset. Returns null after a loss of leadership.</summary>
+    private async Task<ChangeResult?> ConfirmAsync(TopologyLeases leases, long offset)
+    {
         await leases.WaitForHoldersAsync(offset);
         return leases == _leases ? new ChangeResult { Offset = offset } : null;
     }

@@ -3,6 +3,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -63,20 +64,25 @@ internal sealed class CommitWriter(
     public async Task PrepareAsync(ParticipantWork work)
     {
         if (work.Settled.Count > 0)
-            await CallAsync(
-                work,
-                transactionalId is null ? ParticipantStep.CommitOnePhase : ParticipantStep.Prepare,
-                new() { Settled = work.Settled }
+            await CallAsync(work, () =>
+                transactionalId is null
+                    ? new CommitSettlements(work.Queue.Id, work.Partition, producer, work.Settled)
+                    : new PrepareSettlements(work.Queue.Id, work.Partition, transactionalId, producer, work.Settled)
             );
     }
 
     /// <summary>Makes a temporary queue stage its messages. Waits while the queue is full.</summary>
     public async Task StageAsync(ParticipantWork work)
     {
+        Invariant.Check(transactionalId is not null);
         for (var stagedCount = 0; stagedCount < work.Staged.Count; )
         {
             var batch = work.Staged.GetRange(stagedCount, CountBatch(work.Staged.Skip(stagedCount)));
-            await CallAsync(work, ParticipantStep.Stage, new() { StagedCount = stagedCount }, batch);
+            await CallAsync(work, () =>
+            {
+                var contents = batch.ConvertAll(message => BodyPool.Retain(message.Bytes));
+                return new StageMessages(work.Queue.Id, work.Partition, transactionalId, producer, stagedCount, contents);
+            });
             stagedCount += batch.Count;
         }
     }
@@ -88,7 +94,8 @@ internal sealed class CommitWriter(
         return Math.Max(1, messages.TakeWhile(message => (room -= message.Bytes.Length) >= 0).Count());
     }
 
-    private async Task CallAsync(ParticipantWork work, ParticipantStep step, ParticipantCall content, List<AmqpMessage>? messages = null)
+    /// <param name="newRequest">Creates the request of each attempt, because sending it releases its bodies.</param>
+    private async Task CallAsync(ParticipantWork work, Func<ParticipantOperation> newRequest)
     {
         var queue = work.Queue;
         var error = await attempts.RetryAsync(queue, async () =>
@@ -97,19 +104,7 @@ internal sealed class CommitWriter(
                 return CommitPlan.IsRequired(queue) ? throw attempts.Fail($"{queue} was deleted") : ErrorCode.None;
             var leader = queue.LeaderOf(work.Partition, node);
             await links.WaitForRoomAsync(peer => peer == leader);
-            var call = new ParticipantCall
-            {
-                Step = (sbyte)step,
-                Queue = queue.Id,
-                Partition = work.Partition,
-                TransactionalId = transactionalId ?? "",
-                ProducerId = producer.Id,
-                ProducerEpoch = producer.Epoch,
-                Settled = content.Settled,
-                StagedCount = content.StagedCount,
-                Contents = messages?.ConvertAll(message => BodyPool.Retain(message.Bytes)) ?? [],
-            };
-            return CommitAttempts.ErrorOf(await links.CallAsync<TransactionResponse>(leader, call));
+            return CommitAttempts.ErrorOf(await links.CallAsync<TransactionResponse>(leader, newRequest()));
         });
         if (error == ErrorCode.None || (error == ErrorCode.InvalidRecordState && !node.Failpoints.FailsConflictingCommits))
             return;

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
@@ -128,9 +129,11 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
         var error = producer.Transactional is null ? await InitializeAsync(producer) : ErrorCode.None;
         if (error != ErrorCode.None)
             return error;
-        var call = CallOf(CoordinatorStep.Begin, producer);
-        foreach (var name in plan.Writes.Keys.Concat(plan.Participants.Keys))
-            call.Partitions.Add(new() { Topic = name.Topic, Partition = name.Partition });
+        var call = new BeginTransaction(
+            producer.TransactionalId,
+            producer.Transactional!.Value,
+            [.. plan.Writes.Keys, .. plan.Participants.Keys]
+        );
         error = CommitAttempts.ErrorOf(await CoordinatorBridge.CallAsync(call, links, node));
         if (error is not (ErrorCode.ProducerFenced or ErrorCode.InvalidProducerIdMapping))
             return error;
@@ -142,7 +145,8 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
 
     private async Task<ErrorCode> DecideAsync(CommitProducer producer)
     {
-        var response = await CoordinatorBridge.CallAsync(CallOf(CoordinatorStep.Commit, producer), links, node);
+        var call = new CommitTransaction(producer.TransactionalId, producer.Transactional!.Value);
+        var response = await CoordinatorBridge.CallAsync(call, links, node);
         if (response is { IsComplete: true })
             (producer.Transactional, producer.IsInTransaction) = ((response.ProducerId, response.ProducerEpoch), false);
         return CommitAttempts.ErrorOf(response);
@@ -150,19 +154,10 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
 
     private async Task<ErrorCode> InitializeAsync(CommitProducer producer)
     {
-        var response = await CoordinatorBridge.InitializeAsync(producer.TransactionalId, links, node);
+        var response = await CoordinatorBridge.CallAsync(new InitializeProducer(producer.TransactionalId), links, node);
         producer.Transactional = response is { Code: 0 } ? (response.ProducerId, response.ProducerEpoch) : null;
         return CommitAttempts.ErrorOf(response);
     }
-
-    private static CoordinatorCall CallOf(CoordinatorStep step, CommitProducer producer) =>
-        new()
-        {
-            Step = (sbyte)step,
-            TransactionalId = producer.TransactionalId,
-            ProducerId = producer.Transactional!.Value.Id,
-            ProducerEpoch = producer.Transactional.Value.Epoch,
-        };
 
     private CommitProducer? TryBorrow()
     {

@@ -18,16 +18,17 @@ public abstract class RpcClient(long metadataOffset = 0)
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse>
     {
-        // A link frame has its own field, because the envelope would add several copies of each AMQP message.
-        var result = request is LinkFrameRequest link
-            ? await SendAsync(new ReadShareGroupStateSummaryRequest { AmqpFrame = link.Frame }, version: 1, call.Timeout, response =>
-                new(new LinkFrameResponse { IsAccepted = response.TookAmqpFrame })
-            )
-            : await SendAsync(call.WriteRequest(request, metadataOffset), version: 0, call.Timeout, carrier =>
-            {
-                var (response, error) = call.ReadResponse(carrier);
-                return new(response, error);
-            });
+        // An AMQP link frame has its own field, because the envelope would add several copies of each AMQP message.
+        var result =
+            call.Id == RpcId.SendLinkFrame && request is LinkFrameRequest link
+                ? await SendAsync(new ReadShareGroupStateSummaryRequest { AmqpFrame = link.Frame }, version: 1, call.Timeout, response =>
+                    new(new LinkFrameResponse { IsAccepted = response.TookAmqpFrame })
+                )
+                : await SendAsync(call.WriteRequest(request, metadataOffset), version: 0, call.Timeout, carrier =>
+                {
+                    var (response, error) = call.ReadResponse(carrier);
+                    return new(response, error);
+                });
         return new((TResponse?)result.Response, result.Error);
     }
 

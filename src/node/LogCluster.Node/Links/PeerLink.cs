@@ -3,12 +3,9 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Coordination;
-using LogCluster.Node.Logging;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Rpc;
-using LogCluster.QueueService.Runtime;
 
-namespace LogCluster.QueueService.Links;
+namespace LogCluster.Node.Links;
 
 /// <summary>
 /// The two frame streams between this node and a peer. One frame is in flight at a time, in a tagged field of an inter-broker request, and
@@ -16,10 +13,11 @@ namespace LogCluster.QueueService.Links;
 /// queue and starts a new stream, which signals the break to the receiver. A Kafka broker would log an error for each frame, so it gets
 /// none and its stream breaks immediately. Thread-safe.
 /// </summary>
-internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router, AmqpContext node)
+internal sealed class PeerLink(NodeId peer, NodeLinks links, LinkProtocol protocol, LeaderRouter router, ILinkHost node)
 {
     private const int RetryMsMax = 2_000;
-    private const int RetryPauseMs = 100;
+
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     private static int LinkFrameBytes => Knob.Of(1 << 20);
 
@@ -50,6 +48,8 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     /// <summary>Whether the peer is known to run Kafka. False until the first message to the peer triggers the check.</summary>
     public bool RunsKafka => PeerEpoch == Volatile.Read(ref _kafkaEpoch);
 
+    private bool IsPeerLive => node.Image.Brokers.GetValueOrDefault(peer) is { IsFenced: false };
+
     private long? PeerEpoch => node.Image.Brokers.GetValueOrDefault(peer)?.Epoch;
 
     /// <summary>Whether nothing has been sent or queued on the current stream.</summary>
@@ -65,7 +65,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
     /// <summary>
     /// Whether the peer must be notified of a break, even by an empty frame. A peer that has sent something may be awaiting a lost message.
     /// </summary>
-    private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && node.IsLive(peer) && !RunsKafka;
+    private bool OwesNotice => _generation > 0 && _sequence == 0 && _expected is not null && IsPeerLive && !RunsKafka;
 
     public void Send(LinkFrame.Entry entry)
     {
@@ -88,7 +88,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
                 links.OnBreak(peer, isGone: false);
             _expected = (stream, sequence + 1);
             foreach (var entry in frame.Entries)
-                links.Deliver(peer, entry.CallId, LinkBodies.Decode(entry.Kind, entry.Body, node.Budgets.Bodies));
+                links.Deliver(peer, entry.CallId, entry.Kind < 0 ? null : protocol.Codec.Decode(entry.Kind, entry.Body));
             return true;
         }
     }
@@ -123,7 +123,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
             if (hasArrived || frame.Generation != Volatile.Read(ref _generation))
                 continue;
             Break(isGone: false);
-            await node.PauseAsync(RetryPauseMs);
+            await Task.Delay(RetryPause, node.Time);
         }
     }
 
@@ -159,18 +159,18 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         VersionPrefix.Write(bytes, frame, version: 0);
         frame.Entries.ForEach(static entry => BodyPool.Release(entry.Body));
         var request = new LinkFrameRequest { Frame = bytes.WrittenMemory };
-        var deadlineMs = node.MonotonicMs + RetryMsMax;
-        while (node.MonotonicMs < deadlineMs && frame.Generation == Volatile.Read(ref _generation) && !node.IsStopped)
+        var deadlineMs = node.Time.MonotonicMs() + RetryMsMax;
+        while (node.Time.MonotonicMs() < deadlineMs && frame.Generation == Volatile.Read(ref _generation) && !node.IsStopped)
         {
             try
             {
                 if (!await RunsLogClusterAsync())
                     return false;
-                return await router.RpcTo(peer).CallAsync(RpcCalls.SendLinkFrame, request) is { Response.IsAccepted: true };
+                return await router.RpcTo(peer).CallAsync(protocol.Carrier, request) is { Response.IsAccepted: true };
             }
             catch (IOException)
             {
-                await node.PauseAsync(RetryPauseMs);
+                await Task.Delay(RetryPause, node.Time);
             }
         }
 
@@ -194,7 +194,7 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LeaderRouter router
         }
 
         Volatile.Write(ref _kafkaEpoch, epoch);
-        node.Runtime.Logging.Of(LogArea.Groups).LogAmqpPeerRunsKafka(peer);
+        protocol.OnKafkaPeer(peer);
         return false;
     }
 

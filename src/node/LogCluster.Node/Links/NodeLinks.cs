@@ -2,18 +2,20 @@ using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
-using LogCluster.QueueService.Runtime;
 
-namespace LogCluster.QueueService.Links;
+namespace LogCluster.Node.Links;
 
 /// <summary>
-/// Carries messages between the AMQP parts of all nodes, this one included. Messages to one node arrive once and in order, or else both
-/// nodes learn of a break. A message must not change after it was sent, and takes its <see cref="LinkBodies"/> along. Thread-safe.
+/// Carries the messages of one feature between all brokers, including this one. Messages to one node arrive once and in order, or else both
+/// nodes learn of a break. Sending transfers the ownership of a message and its pooled buffers, so the sender must not change it.
+/// Register all handlers before the first message; after that the links are thread-safe.
 /// </summary>
-internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkReceiver receiver)
+public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRouter router)
 {
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(10);
+    /// <summary>The kind of an entry without a message. As a response, it means that the node cannot serve the call now.</summary>
+    private const sbyte NoKind = -1;
 
+    private readonly Dictionary<Type, Action<Incoming>> _handlers = [];
     private readonly Lock _lock = new();
     private readonly Dictionary<NodeId, PeerLink> _peers = [];
     private readonly Dictionary<long, (NodeId Peer, TaskCompletionSource<IMessage?> Response)> _calls = [];
@@ -21,6 +23,46 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     /// <summary>The last call id. It starts at a random value, so that a response from before a restart matches no call.</summary>
     private long _lastCallId = (long)node.NewNumber() << 30;
 
+    /// <summary>Registers the handler of a call. A null result or an <see cref="IOException"/> makes the caller retry.</summary>
+    public void Handle<TRequest, TResponse>(Func<TRequest, Task<TResponse>> serve)
+        where TRequest : IMessage
+        where TResponse : IMessage? => Handle<TRequest, TResponse>((request, _) => serve(request));
+
+    /// <summary>Registers the handler of a call that depends on the calling node.</summary>
+    public void Handle<TRequest, TResponse>(Func<TRequest, NodeId, Task<TResponse>> serve)
+        where TRequest : IMessage
+        where TResponse : IMessage? =>
+        Route<TRequest>(
+            (request, call) =>
+                node.Spawn(async () =>
+                {
+                    try
+                    {
+                        Respond(call, await serve(request, call.From));
+                    }
+                    catch (IOException)
+                    {
+                        Respond(call, null);
+                    }
+                })
+        );
+
+    /// <summary>
+    /// Registers a receiver that gets its messages in stream order, on any thread. It must not block, and must <see cref="Respond"/> to
+    /// each call eventually.
+    /// </summary>
+    public void Route<TMessage>(Action<TMessage, Incoming> receive)
+        where TMessage : IMessage
+    {
+        var label = new KeyValuePair<string, object?>("operation", typeof(TMessage).Name);
+        _handlers.Add(typeof(TMessage), incoming =>
+        {
+            protocol.Handled?.Add(1, label);
+            receive((TMessage)incoming.Body, incoming);
+        });
+    }
+
+    /// <summary>Sends a message that has no response.</summary>
     public void Send(NodeId to, IMessage message) => Post(to, callId: 0, message);
 
     /// <summary>Announces the current stream to a peer, so that the peer treats all earlier streams as broken.</summary>
@@ -39,7 +81,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     {
         if (to == NodeId.None || node.IsStopped)
         {
-            LinkBodies.Release(request);
+            protocol.Codec.Release(request);
             return null;
         }
 
@@ -47,7 +89,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         var id = Interlocked.Increment(ref _lastCallId);
         lock (_lock)
             _calls.Add(id, (to, response));
-        using var deadline = node.Time.CreateTimer(_ => Complete(id, null), null, CallTimeout, Timeout.InfiniteTimeSpan);
+        using var deadline = node.Time.CreateTimer(_ => Complete(id, null), null, protocol.CallTimeout, Timeout.InfiniteTimeSpan);
         Post(to, id, request);
         return await response.Task as TResponse;
     }
@@ -65,6 +107,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     /// <summary>Whether <see cref="WaitForRoomAsync"/> would complete immediately.</summary>
     public bool HasRoom(Func<NodeId, bool> isReceiver) => FindBackedUp(isReceiver) is null;
 
+    /// <summary>Responds to a message, if its sender waits for a response.</summary>
     /// <param name="response">The response, or null to make the caller retry.</param>
     public void Respond(Incoming call, IMessage? response)
     {
@@ -85,6 +128,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
     /// <summary>Fails all pending calls.</summary>
     public void Stop() => EndCalls(_ => true);
 
+    /// <summary>Breaks the links to brokers that were fenced or have restarted. Call it for each metadata image.</summary>
     public void FollowMetadata()
     {
         List<PeerLink> peers;
@@ -93,18 +137,30 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         peers.ForEach(peer => peer.FollowMetadata());
     }
 
-    public void Deliver(NodeId from, long callId, IMessage? message)
+    internal void Deliver(NodeId from, long callId, IMessage? message)
     {
         if (callId < 0)
             Complete(-callId, message);
         else if (message is not null)
-            receiver.OnMessage(new(from, callId, message));
+            Dispatch(new(from, callId, message));
     }
 
-    public void OnBreak(NodeId peer, bool isGone)
+    internal void OnBreak(NodeId peer, bool isGone)
     {
         EndCalls(called => called == peer);
-        receiver.OnBreak(peer, isGone);
+        protocol.OnBreak(peer, isGone);
+    }
+
+    private void Dispatch(Incoming message)
+    {
+        if (_handlers.TryGetValue(message.Body.GetType(), out var handle))
+        {
+            handle(message);
+            return;
+        }
+
+        protocol.Codec.Release(message.Body);
+        Respond(message, null);
     }
 
     private MemoryBudget? FindBackedUp(Func<NodeId, bool> isReceiver)
@@ -137,7 +193,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
             return;
         }
 
-        var (kind, bytes) = LinkBodies.Encode(message, node.Budgets.Bodies);
+        var (kind, bytes) = message is null ? (NoKind, ReadOnlyMemory<byte>.Empty) : protocol.Codec.Encode(message);
         PeerOf(to)
             .Send(
                 new()
@@ -163,7 +219,7 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
         lock (_lock)
         {
             if (!_peers.TryGetValue(id, out var peer))
-                _peers[id] = peer = new(id, this, router, node);
+                _peers[id] = peer = new(id, this, protocol, router, node);
             return peer;
         }
     }
@@ -171,14 +227,4 @@ internal sealed class NodeLinks(AmqpContext node, LeaderRouter router, ILinkRece
 
 /// <summary>A message from a node.</summary>
 /// <param name="CallId">0 unless the sender waits for a response.</param>
-internal sealed record Incoming(NodeId From, long CallId, IMessage Body);
-
-/// <summary>Receives link messages on any thread. Implementations must only hand them off, and never block.</summary>
-internal interface ILinkReceiver
-{
-    void OnMessage(Incoming message);
-
-    /// <summary>Signals that messages to or from this node may have been lost.</summary>
-    /// <param name="isGone">The controller has fenced it, or it has restarted.</param>
-    void OnBreak(NodeId peer, bool isGone);
-}
+public sealed record Incoming(NodeId From, long CallId, IMessage Body);
