@@ -21,8 +21,16 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
     /// <summary>Adds all handlers to the table.</summary>
     public void Register()
     {
-        foreach (var action in Enum.GetValues<BackupAction>())
-            table.Add(RpcCalls.Of(action)!, (request, context) => RunAsync(context, () => service().ServeAsync(action, request, context)));
+        AddOperation(RpcCalls.DescribeBackup, (_, context) => Task.FromResult(service().Describe(context)));
+        AddOperation(RpcCalls.StartBackup, (request, context) => service().StartBackupAsync(request, context));
+        AddOperation(RpcCalls.StopBackup, (_, context) => service().StopBackupAsync(context));
+        AddOperation(RpcCalls.BackUpNow, (request, context) => Task.FromResult(service().BackUpNow(request, context)));
+        AddOperation(RpcCalls.ListRestorePoints, (request, context) => service().ListRestorePointsAsync(request, context));
+        AddOperation(RpcCalls.PreviewRestore, (request, _) => service().PreviewRestoreAsync(request));
+        AddOperation(RpcCalls.StartRestore, (request, context) => service().StartRestoreAsync(request, context));
+        AddOperation(RpcCalls.DescribeRestore, (_, context) => Task.FromResult(service().DescribeRestore(context)));
+        AddOperation(RpcCalls.CancelRestore, (_, context) => service().CancelRestoreAsync(context));
+        AddOperation(RpcCalls.ResumeRestoredTopics, (request, context) => service().ResumeRestoredTopicsAsync(request, context));
         AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
         AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
         AddStep(RpcCalls.ReadAllGroupOffsets, request => Coordinators.ReadAllGroupOffsetsAsync(request));
@@ -45,6 +53,16 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStepWithoutResult(RpcCalls.SkipProducerIds, request => Coordinators.SkipProducerIdsAsync(request.FirstIdMin));
         AddStepWithoutResult(RpcCalls.RestoreSchemas, request => Coordinators.WriteSchemasAsync(request));
     }
+
+    /// <summary>Registers an operator's call. It fails with NOT_CONTROLLER unless this broker is the backup coordinator.</summary>
+    private void AddOperation<TRequest>(RpcCall<TRequest, BackupResponse> call, Func<TRequest, RpcContext, Task<BackupResponse>> serve)
+        where TRequest : class, IMessage<TRequest> => table.Add(call, (request, context) => RunAsync<BackupResponse>(context, async () =>
+            {
+                // Any broker can report that the backup is disabled.
+                if (!Node.IsCoordinator && (call.Id != RpcId.DescribeBackup || Node.Address.Length > 0))
+                    return new Fault(ErrorCode.NotController, $"broker {Node.Self} is not the backup coordinator");
+                return await serve(request, context);
+            }));
 
     private void AddStep<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, Task<TResponse>> step)
         where TRequest : class, IMessage<TRequest>

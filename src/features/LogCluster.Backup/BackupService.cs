@@ -54,72 +54,81 @@ public sealed class BackupService
         await watching;
     }
 
-    /// <summary>Serves an authorized operator request. Errors: NOT_CONTROLLER unless this broker is the backup coordinator.</summary>
-    internal async Task<RpcResult<BackupResponse>> ServeAsync(BackupAction action, BackupRequest request, RpcContext context)
+    /// <summary>Returns the backup status, with the topics that the sender may describe.</summary>
+    internal BackupResponse Describe(RpcContext context)
     {
-        // Any broker can report that the backup is disabled.
-        if (!_node.IsCoordinator && (action != BackupAction.Describe || _node.Address.Length > 0))
-            return new Fault(ErrorCode.NotController, $"broker {_node.Self} is not the backup coordinator");
-        var (sender, access, _) = context;
-        var response = new BackupResponse();
-        if (await RunAsync(action, request, response) is { } change)
-            _authorizer.Audit.Changed(sender.Caller, sender.Request, change);
-        var seesAll = access.Allows(AclOperation.Alter, Resource.Cluster);
-        if (response.Restore is null)
-            response.Status = _status.Describe(topic =>
-                seesAll || (topic.Length > 0 && access.Allows(AclOperation.Describe, Resource.Topic(topic)))
-            );
-        return response;
+        var seesAll = context.Access.Allows(AclOperation.Alter, Resource.Cluster);
+        return new() { Status = _status.Describe(IsVisible) };
+
+        bool IsVisible(string topic) =>
+            seesAll || (topic.Length > 0 && context.Access.Allows(AclOperation.Describe, Resource.Topic(topic)));
     }
 
-    /// <summary>Runs an operation, and returns its description for the audit log; null if it changes nothing.</summary>
-    private async Task<string?> RunAsync(BackupAction action, BackupRequest request, BackupResponse response)
+    internal async Task<BackupResponse> StartBackupAsync(StartBackupRequest request, RpcContext context)
     {
-        switch (action)
-        {
-            case BackupAction.Describe:
-                return null;
-            case BackupAction.Start:
-                return $"set the backup to {await StartAsync(request)}";
-            case BackupAction.Stop:
-                await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.Prefix + "url", ""));
-                return "stopped the backup";
-            case BackupAction.BackUpNow:
-                _backups.Request(
-                    _node.Address.Length > 0
-                        ? request.Topics
-                        : throw new InvalidDataException("the backup is off; enable it with logctl backup start")
-                );
-                return null;
-            case BackupAction.List:
-                if (_node.Address.Length == 0)
-                    throw new InvalidDataException("the backup is off; specify the repository: logctl backup list ADDRESS");
-                response.Points = await PointHistory.ListAsync(_node.Repositories.At(_node.Address), request.BackupId);
-                return null;
-            case BackupAction.PreviewRestore:
-                response.Restore = await _restores.PreviewAsync(request);
-                return null;
-            case BackupAction.Restore:
-                response.Restore = await _restores.BeginAsync(request);
-                return $"started restoring {Excerpt.OfNames(response.Restore.Items.ConvertAll(item => item.Name))}";
-            case BackupAction.DescribeRestore:
-                response.Restore = _restores.Report;
-                return null;
-            case BackupAction.CancelRestore:
-                await _restores.CancelAsync();
-                return "cancelled the restore";
-            case BackupAction.Release:
-                await _restores.ReleaseAsync(request.Topics);
-                return $"resumed retention for the restored {Excerpt.OfNames(request.Topics)}";
-            default:
-                throw new ArgumentOutOfRangeException(nameof(action));
-        }
+        var repository = await ConfigureAsync(request);
+        Audit(context, $"set the backup to {repository}");
+        return Describe(context);
     }
+
+    internal async Task<BackupResponse> StopBackupAsync(RpcContext context)
+    {
+        await _node.ConfigureAsync([ConfigResource.AllBrokers], (BackupKeys.Prefix + "url", ""));
+        Audit(context, "stopped the backup");
+        return Describe(context);
+    }
+
+    internal BackupResponse BackUpNow(BackUpNowRequest request, RpcContext context)
+    {
+        if (_node.Address.Length == 0)
+            throw new InvalidDataException("the backup is off; enable it with logctl backup start");
+        _backups.Request(request.Topics);
+        return Describe(context);
+    }
+
+    internal async Task<BackupResponse> ListRestorePointsAsync(ListRestorePointsRequest request, RpcContext context)
+    {
+        if (_node.Address.Length == 0)
+            throw new InvalidDataException("the backup is off; specify the repository: logctl backup list ADDRESS");
+        var points = await PointHistory.ListAsync(_node.Repositories.At(_node.Address), request.BackupId);
+        return new() { Points = points, Status = Describe(context).Status };
+    }
+
+    internal async Task<BackupResponse> PreviewRestoreAsync(RestoreRequest request) =>
+        new() { Restore = await _restores.PreviewAsync(request) };
+
+    /// <summary>Starts a restore, or resumes an interrupted one.</summary>
+    internal async Task<BackupResponse> StartRestoreAsync(RestoreRequest request, RpcContext context)
+    {
+        var report = await _restores.BeginAsync(request);
+        Audit(context, $"started restoring {Excerpt.OfNames(report.Items.ConvertAll(item => item.Name))}");
+        return new() { Restore = report };
+    }
+
+    internal BackupResponse DescribeRestore(RpcContext context) => Restore is { } report ? new() { Restore = report } : Describe(context);
+
+    /// <summary>Stops the restore, and deletes the incomplete topics.</summary>
+    internal async Task<BackupResponse> CancelRestoreAsync(RpcContext context)
+    {
+        await _restores.CancelAsync();
+        Audit(context, "cancelled the restore");
+        return Describe(context);
+    }
+
+    internal async Task<BackupResponse> ResumeRestoredTopicsAsync(ResumeRestoredTopicsRequest request, RpcContext context)
+    {
+        await _restores.ReleaseAsync(request.Topics);
+        Audit(context, $"resumed retention for the restored {Excerpt.OfNames(request.Topics)}");
+        return Describe(context);
+    }
+
+    private void Audit(RpcContext context, string change) =>
+        _authorizer.Audit.Changed(context.Sender.Caller, context.Sender.Request, change);
 
     /// <summary>
     /// Enables or reconfigures the backup. It probes the repository first, so a wrong address cannot replace a working one.
     /// </summary>
-    private async Task<BackupRepository> StartAsync(BackupRequest request)
+    private async Task<BackupRepository> ConfigureAsync(StartBackupRequest request)
     {
         var address = request.Address.Length > 0 ? request.Address : _node.Address;
         if (address.Length == 0)

@@ -28,7 +28,7 @@ internal static class BackedUpCluster
         return target;
     }
 
-    public static BackupRequest TopicNamed(string name, string newName = "", long atMs = -1) =>
+    public static RestoreRequest TopicNamed(string name, string newName = "", long atMs = -1) =>
         new()
         {
             Scope = RestoreScope.Topic,
@@ -37,7 +37,7 @@ internal static class BackedUpCluster
             AtMs = atMs,
         };
 
-    public static BackupRequest Everything(string key = "") =>
+    public static RestoreRequest Everything(string key = "") =>
         new()
         {
             Scope = RestoreScope.All,
@@ -52,19 +52,29 @@ internal static class BackedUpCluster
     public static List<string> KeysWith(this TestCluster cluster, string part) =>
         [.. cluster.Bucket.Objects.Keys.Where(key => key.Contains(part, StringComparison.Ordinal))];
 
-    public static async Task<BackupResponse> TryAsync(this TestConnection connection, BackupAction action, BackupRequest? request = null)
+    public static async Task<BackupResponse> TryAsync<TRequest>(
+        this TestConnection connection,
+        RpcCall<TRequest, BackupResponse> call,
+        TRequest? request = null
+    )
+        where TRequest : class, IMessage<TRequest>, new()
     {
-        var result = await new TestRpc(connection).CallAsync(RpcCalls.Of(action)!, request ?? new());
+        var result = await new TestRpc(connection).CallAsync(call, request ?? new());
         return result.Response ?? new() { ErrorCode = result.Code, ErrorMessage = result.Error!.Message! };
     }
 
     /// <summary>Repeats the call after an error that may pass, and expects success.</summary>
-    public static async Task<BackupResponse> OperateAsync(this TestCluster cluster, BackupAction action, BackupRequest? request = null)
+    public static async Task<BackupResponse> OperateAsync<TRequest>(
+        this TestCluster cluster,
+        RpcCall<TRequest, BackupResponse> call,
+        TRequest? request = null
+    )
+        where TRequest : class, IMessage<TRequest>, new()
     {
         using var connection = await cluster.ConnectAsync(1);
         for (var attempt = 0; ; attempt++, await cluster.Delay(PollPause))
         {
-            var response = await connection.TryAsync(action, request);
+            var response = await connection.TryAsync(call, request);
             if (response.ErrorCode == ErrorCode.None)
                 return response;
             Assert.True(response.ErrorCode.IsRetriable() && attempt < 100, response.ErrorMessage);
@@ -72,12 +82,12 @@ internal static class BackedUpCluster
     }
 
     public static async Task<BackupResponse.BackupStatus> StatusAsync(this TestCluster cluster) =>
-        (await cluster.OperateAsync(BackupAction.Describe)).Status!;
+        (await cluster.OperateAsync(RpcCalls.DescribeBackup)).Status!;
 
     /// <summary>Returns the time of a restore point that has everything up to now.</summary>
     public static async Task<long> BackUpAsync(this TestCluster cluster, params string[] again)
     {
-        var status = (await cluster.OperateAsync(BackupAction.BackUpNow, new() { Topics = [.. again] })).Status!;
+        var status = (await cluster.OperateAsync(RpcCalls.BackUpNow, new() { Topics = [.. again] })).Status!;
         for (
             var (askedAt, count) = (cluster.World.Now, status.RequestedCount);
             status.ServedCount < count;
@@ -97,13 +107,13 @@ internal static class BackedUpCluster
     /// <summary>Runs a restore to its end. Only the named items may fail.</summary>
     public static async Task<BackupResponse.RestoreReport> RestoreAsync(
         this TestCluster cluster,
-        BackupRequest request,
+        RestoreRequest request,
         params string[] failing
     )
     {
-        var report = (await cluster.OperateAsync(BackupAction.Restore, request)).Restore!;
+        var report = (await cluster.OperateAsync(RpcCalls.StartRestore, request)).Restore!;
         for (; report.IsRunning; await cluster.Delay(PollPause))
-            report = (await cluster.OperateAsync(BackupAction.DescribeRestore)).Restore!;
+            report = (await cluster.OperateAsync(RpcCalls.DescribeRestore)).Restore!;
         Assert.True(report.Problem.Length == 0, report.Problem);
         var failed = report.Items.FindAll(item => item.State == RestoreState.Failed);
         Assert.True(
@@ -122,8 +132,8 @@ internal static class BackedUpCluster
         cluster.Start(1);
     }
 
-    public static async Task ExpectRefusalAsync(this TestConnection connection, BackupRequest request, string words) =>
-        Assert.Contains(words, (await connection.TryAsync(BackupAction.Restore, request)).ErrorMessage, StringComparison.Ordinal);
+    public static async Task ExpectRefusalAsync(this TestConnection connection, RestoreRequest request, string words) =>
+        Assert.Contains(words, (await connection.TryAsync(RpcCalls.StartRestore, request)).ErrorMessage, StringComparison.Ordinal);
 
     public static void ExpectSentence(IEnumerable<string> sentences, params string[] parts) =>
         Assert.Contains(sentences, sentence => parts.All(part => sentence.Contains(part, StringComparison.Ordinal)));
@@ -135,7 +145,7 @@ internal static class BackedUpCluster
         );
 
     public static async Task ReleaseAsync(this TestCluster cluster) =>
-        await cluster.OperateAsync(BackupAction.Release, new() { Topics = (await cluster.StatusAsync()).Unreleased });
+        await cluster.OperateAsync(RpcCalls.ResumeRestoredTopics, new() { Topics = (await cluster.StatusAsync()).Unreleased });
 
     private static (string Key, string Value)[] SettingsFor(int count, (string Key, string Value)[] config) =>
         [

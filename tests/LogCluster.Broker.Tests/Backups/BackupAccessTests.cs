@@ -32,11 +32,19 @@ public sealed class BackupAccessTests
             );
 
             Assert.Empty((await cluster.StatusAsync()).Topics);
-            foreach (var action in Enum.GetValues<BackupAction>().Except([BackupAction.Describe]))
-                Assert.Equal(
-                    ErrorCode.ClusterAuthorizationFailed,
-                    (await connection.TryAsync(action, TopicNamed("secret", "mine"))).ErrorCode
-                );
+            BackupResponse[] responses =
+            [
+                await connection.TryAsync(RpcCalls.StartBackup),
+                await connection.TryAsync(RpcCalls.StopBackup),
+                await connection.TryAsync(RpcCalls.BackUpNow),
+                await connection.TryAsync(RpcCalls.ListRestorePoints),
+                await connection.TryAsync(RpcCalls.PreviewRestore, TopicNamed("secret", "mine")),
+                await connection.TryAsync(RpcCalls.StartRestore, TopicNamed("secret", "mine")),
+                await connection.TryAsync(RpcCalls.DescribeRestore),
+                await connection.TryAsync(RpcCalls.CancelRestore),
+                await connection.TryAsync(RpcCalls.ResumeRestoredTopics),
+            ];
+            Assert.All(responses, response => Assert.Equal(ErrorCode.ClusterAuthorizationFailed, response.ErrorCode));
             foreach (var operation in new sbyte[] { 0, 1 })
             {
                 var change = new IncrementalAlterConfigsRequest.AlterConfigsResource { ResourceType = ConfigResource.BrokerType };
@@ -117,7 +125,7 @@ public sealed class BackupAccessTests
         using var target = source.Successor(1, Open);
         target.Run(1, async connection =>
         {
-            var request = new BackupRequest
+            var request = new RestoreRequest
             {
                 Scope = RestoreScope.Tenant,
                 Name = "shop",

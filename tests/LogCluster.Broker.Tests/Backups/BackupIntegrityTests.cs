@@ -118,12 +118,12 @@ public sealed class BackupIntegrityTests
             await cluster.Delay(TimeSpan.FromMinutes(1));
             Assert.Contains("first run logctl cluster finalize", (await cluster.StatusAsync()).Problem, StringComparison.Ordinal);
             await connection.ExpectRefusalAsync(TopicNamed(Name, "copy"), "first restore it with LogCluster 0.11.0");
-            Assert.Contains("0.11.0", (await cluster.OperateAsync(BackupAction.List)).Points[^1].Note, StringComparison.Ordinal);
-            var start = await connection.TryAsync(BackupAction.Start, new() { Address = Address });
+            Assert.Contains("0.11.0", (await cluster.OperateAsync(RpcCalls.ListRestorePoints)).Points[^1].Note, StringComparison.Ordinal);
+            var start = await connection.TryAsync(RpcCalls.StartBackup, new() { Address = Address });
             Assert.Contains("unsupported format", start.ErrorMessage, StringComparison.Ordinal);
             Assert.Equal(before, cluster.Bucket.Objects);
 
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = $"{Address}-new" });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = $"{Address}-new" });
             await cluster.BackUpAsync();
             await cluster.RestoreAsync(TopicNamed(Name, "copy"));
         });
@@ -164,7 +164,7 @@ public sealed class BackupIntegrityTests
             await cluster.BackUpAsync();
             var (points, startedAt) = (cluster.KeysWith("/points/"), cluster.World.Now);
             hangs = true;
-            await cluster.OperateAsync(BackupAction.BackUpNow);
+            await cluster.OperateAsync(RpcCalls.BackUpNow);
             await cluster.Delay(TimeSpan.FromMilliseconds(200));
 
             Assert.Equal(
@@ -228,7 +228,7 @@ public sealed class BackupIntegrityTests
             Assert.Equal("taken", Assert.Single((await cluster.StatusAsync()).Topics).Name);
             Assert.Empty(cluster.KeysWith(".pack"));
 
-            await cluster.OperateAsync(BackupAction.Start, new() { Include = "", Exclude = "" });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Include = "", Exclude = "" });
             await cluster.BackUpAsync();
             Assert.Equal(3, (await cluster.StatusAsync()).Topics.Count(topic => topic.TimeMs > 0));
         });
@@ -256,7 +256,7 @@ public sealed class BackupIntegrityTests
         cluster.Run(1, async connection =>
         {
             if (occasion == "key change")
-                await cluster.OperateAsync(BackupAction.Start, new() { Key = "the next key of the operator" });
+                await cluster.OperateAsync(RpcCalls.StartBackup, new() { Key = "the next key of the operator" });
             await cluster.BackUpAsync();
             Assert.Equal(3, (await cluster.RestoreAsync(TopicNamed(Name, "copy"))).Items[0].Offsets);
             Assert.Equal(ValuesOf(0, 3), await connection.ReadCommittedAsync("copy"));

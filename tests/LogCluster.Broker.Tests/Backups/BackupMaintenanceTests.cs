@@ -1,7 +1,7 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
-using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
@@ -102,7 +102,7 @@ public sealed class BackupMaintenanceTests
             await connection.DeleteTopicAsync(Name);
             await cluster.Delay(TimeSpan.FromSeconds(200));
 
-            var times = (await cluster.OperateAsync(BackupAction.List)).Points.ConvertAll(point => point.TimeMs);
+            var times = (await cluster.OperateAsync(RpcCalls.ListRestorePoints)).Points.ConvertAll(point => point.TimeMs);
             Assert.InRange(times.Count(timeMs => timeMs < requestedMs + 75_000), 7, 11);
             Assert.InRange(times.Count(timeMs => timeMs > times[^1] - 15_000), 14, 16);
             await cluster.RestoreAsync(TopicNamed(Name, "requested", requestedMs));
@@ -158,7 +158,7 @@ public sealed class BackupMaintenanceTests
             await cluster.Delay(TimeSpan.FromSeconds(10));
             Assert.True((await cluster.StatusAsync()).IsLate);
 
-            await cluster.OperateAsync(BackupAction.Start, new() { RetentionMs = 5_000 });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { RetentionMs = 5_000 });
             await cluster.BackUpAsync();
         });
     }
@@ -169,7 +169,7 @@ public sealed class BackupMaintenanceTests
         using var cluster = WithBackup(1, Brief);
         cluster.Run(1, async connection =>
         {
-            await cluster.OperateAsync(BackupAction.Start, new() { BytesPerSecond = 4_000 });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { BytesPerSecond = 4_000 });
             await cluster.CreatePlainAsync();
             await cluster.FillAsync(0, 100);
             await cluster.BackUpAsync();
@@ -241,7 +241,7 @@ public sealed class BackupMaintenanceTests
         {
             await LosePackAsync(cluster);
             await cluster.RestoreAsync(TopicNamed(Name, "copy"), failing: "copy");
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = "s3://bucket/new", RetentionMs = 4_000 });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = "s3://bucket/new", RetentionMs = 4_000 });
             await cluster.UntilAsync(() => cluster.KeysWith(".pack").Count > 0);
             await connection.DeleteTopicAsync(Name);
             await cluster.UntilAsync(() => cluster.KeysWith(".pack") is []);
@@ -275,7 +275,7 @@ public sealed class BackupMaintenanceTests
             Assert.Contains((await cluster.StatusAsync()).Topics, topic => topic.TimeMs > 0);
             await channel.CallAsync("queue.delete", "jobs");
             await cluster.Delay(TimeSpan.FromSeconds(10));
-            Assert.Equal(!isAutoDelete, (await cluster.OperateAsync(BackupAction.List)).Points.Exists(point => point.IsPinned));
+            Assert.Equal(!isAutoDelete, (await cluster.OperateAsync(RpcCalls.ListRestorePoints)).Points.Exists(point => point.IsPinned));
         });
     }
 

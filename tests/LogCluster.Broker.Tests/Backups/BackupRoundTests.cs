@@ -2,7 +2,7 @@ using LogCluster.Backup.Format;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Metadata.Images;
-using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
@@ -72,13 +72,13 @@ public sealed class BackupRoundTests
                 await cluster.Delay(TimeSpan.FromSeconds(number < 30 ? 0 : 5));
             }
 
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address, BytesPerSecond = 1_024 });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = Address, BytesPerSecond = 1_024 });
             await cluster.UntilAsync(() => cluster.KeysWith("/points/").Count > 0);
-            await cluster.OperateAsync(BackupAction.Stop);
+            await cluster.OperateAsync(RpcCalls.StopBackup);
             // The first compaction dates the tombstone, and the second removes it. Both end below the mark.
             await cluster.AlterAsync(ConfigResource.Topic(Name), ("min.cleanable.dirty.ratio", "0"), ("min.compaction.lag.ms", "45000"));
             await cluster.Delay(TimeSpan.FromSeconds(60));
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = Address });
             await cluster.BackUpAsync();
 
             await cluster.RestoreAsync(TopicNamed(Name, "copy"));
@@ -147,7 +147,7 @@ public sealed class BackupRoundTests
         disk.CreateDirectory("/volume");
         cluster.Run(async () =>
         {
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = "/volume" });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = "/volume" });
             await cluster.BackUpAsync();
             await cluster.Delay(TimeSpan.FromSeconds(5));
         });
@@ -160,7 +160,7 @@ public sealed class BackupRoundTests
         {
             await cluster.Delay(TimeSpan.FromSeconds(10));
             Assert.Contains("mount its volume", (await cluster.StatusAsync()).Problem, StringComparison.Ordinal);
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = "/volume" });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = "/volume" });
             await cluster.BackUpAsync();
         });
     }
@@ -188,10 +188,10 @@ public sealed class BackupRoundTests
             await cluster.BackUpAsync();
             await connection.DeleteTopicAsync(Name);
             await cluster.BackUpAsync();
-            await cluster.OperateAsync(BackupAction.Stop);
+            await cluster.OperateAsync(RpcCalls.StopBackup);
             cluster.Bucket.Objects[$"backups/{(await cluster.StatusAsync()).BackupId}/points/{long.MaxValue}-1-1"] = [0];
             await cluster.Delay(TimeSpan.FromMinutes(1));
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = Address });
             await cluster.BackUpAsync();
             await cluster.Delay(TimeSpan.FromSeconds(8));
             await cluster.RestoreAsync(TopicNamed(Name));

@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 
@@ -131,7 +132,7 @@ public sealed class DelayRestoreTests
             await cluster.RestoreAsync(Jobs("copy"), "copy", "amq.delay for copy");
             if (cancels)
             {
-                await cluster.OperateAsync(BackupAction.CancelRestore);
+                await cluster.OperateAsync(RpcCalls.CancelRestore);
                 await cluster.Delay(TimeSpan.FromSeconds(5));
                 await cluster.RestoreAsync(Jobs("copy", pointMs), "copy", "amq.delay for copy");
             }
@@ -239,7 +240,7 @@ public sealed class DelayRestoreTests
     private static async Task RestoreAsync(TestCluster cluster, string newName = "", long atMs = -1) =>
         Assert.Empty((await cluster.RestoreAsync(Jobs(newName, atMs))).Differences);
 
-    private static BackupRequest Jobs(string newName, long atMs = -1) =>
+    private static RestoreRequest Jobs(string newName, long atMs = -1) =>
         new()
         {
             Scope = RestoreScope.Queue,

@@ -119,7 +119,7 @@ public sealed class QueueRestoreTests
         });
     }
 
-    private static BackupRequest Jobs(string newName = "") =>
+    private static RestoreRequest Jobs(string newName = "") =>
         new()
         {
             Scope = RestoreScope.Queue,

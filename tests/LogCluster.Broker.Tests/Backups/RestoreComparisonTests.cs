@@ -6,6 +6,7 @@ using LogCluster.Coordinators.Transactions;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Simulation.Buckets;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
@@ -52,7 +53,7 @@ public sealed class RestoreComparisonTests
         using var target = source.Successor(1, ("logcluster.backup.url", backupsOverlap ? Address : ""));
         target.Run(1, async connection =>
         {
-            await target.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await target.OperateAsync(RpcCalls.StartBackup, new() { Address = Address });
             await target.RestoreAsync(Everything());
             await target.FillAsync(9, 12);
             await target.BackUpAsync();
@@ -211,7 +212,7 @@ public sealed class RestoreComparisonTests
             else
                 cluster.Bucket.Objects[last] = cluster.Bucket.Objects[last][..^5];
             ExpectSentence((await cluster.RestoreAsync(TopicNamed(Name))).Differences, words);
-            await cluster.OperateAsync(BackupAction.Start, new() { RetentionMs = 30 * TimeSpan.MillisecondsPerDay });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { RetentionMs = 30 * TimeSpan.MillisecondsPerDay });
             await cluster.Delay(TimeSpan.FromSeconds(10));
             Assert.True(!isMissing || (await cluster.StatusAsync()).MissingCount == 1);
         });
@@ -318,7 +319,7 @@ public sealed class RestoreComparisonTests
         using var target = source.Successor(1, ("logcluster.backup.url", ""));
         target.Run(1, async connection =>
         {
-            await target.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await target.OperateAsync(RpcCalls.StartBackup, new() { Address = Address });
             await target.CreatePlainAsync();
             await target.FillAsync(20, 21);
             await target.BackUpAsync();

@@ -1,6 +1,7 @@
 using LogCluster.Broker.Tests.Registrations;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Rules;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Registrations.RegistryCalls;
@@ -43,12 +44,12 @@ public sealed class SchemaRestoreTests
             var request = Everything();
             Assert.Contains(
                 "the id 1 of other-value identifies another schema",
-                (await connection.TryAsync(BackupAction.Restore, request)).ErrorMessage,
+                (await connection.TryAsync(RpcCalls.StartRestore, request)).ErrorMessage,
                 StringComparison.Ordinal
             );
             Assert.Null(target.Image.FindTopic("t"));
 
-            request.Topics.Add(RegistryCall.Topic);
+            request.ExcludedTopics.Add(RegistryCall.Topic);
             Assert.Equal(2, (await target.RestoreAsync(request)).Items.Count);
         });
     }

@@ -3,6 +3,7 @@ using LogCluster.Broker.Tests.Tiering;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using static LogCluster.Broker.Tests.Backups.BackedUpCluster;
 using static LogCluster.Broker.Tests.Tiering.TieredCluster;
 
@@ -61,10 +62,10 @@ public sealed class TopicRestoreTests
 
             Assert.Contains(
                 "never overwrites",
-                (await connection.TryAsync(BackupAction.Restore, TopicNamed(Name))).ErrorMessage,
+                (await connection.TryAsync(RpcCalls.StartRestore, TopicNamed(Name))).ErrorMessage,
                 StringComparison.Ordinal
             );
-            await cluster.OperateAsync(BackupAction.PreviewRestore, TopicNamed(Name, "old"));
+            await cluster.OperateAsync(RpcCalls.PreviewRestore, TopicNamed(Name, "old"));
             Assert.Null(cluster.Image.FindTopic("old"));
             await cluster.RestoreAsync(TopicNamed(Name, "old", earlierMs));
             Assert.Equal(ValuesOf(0, 3), await connection.ReadCommittedAsync("old"));
@@ -86,7 +87,7 @@ public sealed class TopicRestoreTests
             await cluster.BackUpAsync();
             Assert.InRange((cluster.World.Now - startedAt).TotalSeconds, 12, 16);
             await connection.DeleteTopicAsync(Name);
-            await cluster.OperateAsync(BackupAction.Restore, TopicNamed(Name));
+            await cluster.OperateAsync(RpcCalls.StartRestore, TopicNamed(Name));
             await cluster.Delay(TimeSpan.FromSeconds(5));
         });
         cluster.Kill(1);
@@ -107,7 +108,7 @@ public sealed class TopicRestoreTests
             Assert.All(errors, error => Assert.True(error.IsRetriable(), $"{error}"));
             if (cancels)
             {
-                await cluster.OperateAsync(BackupAction.CancelRestore);
+                await cluster.OperateAsync(RpcCalls.CancelRestore);
                 Assert.Null(cluster.Image.FindTopic(Name));
             }
 
@@ -126,7 +127,7 @@ public sealed class TopicRestoreTests
             await cluster.FillAsync(0, 10);
             await connection.FindCoordinatorAsync("g");
             await cluster.BackUpAsync();
-            await cluster.OperateAsync(BackupAction.Stop);
+            await cluster.OperateAsync(RpcCalls.StopBackup);
             var found = await connection.CallAsync(new FindCoordinatorRequest { CoordinatorKeys = ["a", "b", "c"] }, version: 6);
             var group = found.Coordinators.First(one => one.NodeId == 3).Key;
             using (var before = await cluster.ConnectAsync(3))
@@ -136,7 +137,7 @@ public sealed class TopicRestoreTests
             await cluster.End(3);
             await connection.DeleteTopicAsync(Name);
             await cluster.Begin(3);
-            var lowered = Assert.Single((await cluster.OperateAsync(BackupAction.PreviewRestore, Everything())).Restore!.Lowered);
+            var lowered = Assert.Single((await cluster.OperateAsync(RpcCalls.PreviewRestore, Everything())).Restore!.Lowered);
             Assert.Equal((group, 25, 10), (lowered.Group, lowered.From, lowered.To));
             await cluster.RestoreAsync(Everything());
             using var after = await cluster.ConnectAsync(3);
@@ -155,7 +156,7 @@ public sealed class TopicRestoreTests
             await connection.FindCoordinatorAsync("g");
             await cluster.BackUpAsync();
             await connection.DeleteTopicAsync(Name);
-            await cluster.OperateAsync(BackupAction.Restore, TopicNamed(Name));
+            await cluster.OperateAsync(RpcCalls.StartRestore, TopicNamed(Name));
             await cluster.Delay(TimeSpan.FromSeconds(1));
 
             // A consumer that has run through the deletion commits what it had read before.
@@ -253,7 +254,7 @@ public sealed class TopicRestoreTests
             await cluster.CreateTieredAsync();
             await cluster.FillAsync(0, 40);
             await cluster.UntilAsync(() => cluster.LogOf(1).LocalStartOffset == 36);
-            await cluster.OperateAsync(BackupAction.Start, new() { Address = Address });
+            await cluster.OperateAsync(RpcCalls.StartBackup, new() { Address = Address });
             await cluster.BackUpAsync();
             await connection.DeleteTopicAsync(Name);
             await cluster.UntilAsync(() => cluster.SegmentCount() == 0, seconds: 600);

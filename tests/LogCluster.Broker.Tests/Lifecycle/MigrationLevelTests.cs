@@ -43,8 +43,8 @@ public sealed class MigrationLevelTests
             [
                 opening.Exception!.Message,
                 (await cluster.StatusAsync()).Problem,
-                (await connection.TryAsync(BackupAction.Start)).ErrorMessage,
-                (await connection.TryAsync(BackupAction.Restore, BackedUpCluster.Everything())).ErrorMessage,
+                (await connection.TryAsync(RpcCalls.StartBackup)).ErrorMessage,
+                (await connection.TryAsync(RpcCalls.StartRestore, BackedUpCluster.Everything())).ErrorMessage,
                 await SetLimitAsync(connection),
             ];
             Assert.All(errors, error => Assert.Contains("broker 9 runs Apache Kafka; migrate it", error, StringComparison.Ordinal));
@@ -97,7 +97,7 @@ public sealed class MigrationLevelTests
         StopAndAppend(cluster, 1, KafkaBroker);
         cluster.Start(1);
         cluster.Run(1, async connection =>
-            Assert.Contains("runs Apache Kafka", (await connection.TryAsync(BackupAction.Start)).ErrorMessage, StringComparison.Ordinal)
+            Assert.Contains("runs Apache Kafka", (await connection.TryAsync(RpcCalls.StartBackup)).ErrorMessage, StringComparison.Ordinal)
         );
     }
 

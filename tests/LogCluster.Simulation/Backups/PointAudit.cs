@@ -1,5 +1,6 @@
 using LogCluster.Backup.Format;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -20,7 +21,7 @@ internal sealed class PointAudit(ClusterWorkload workload, BackupLedger ledger) 
     {
         for (; ; await Delay(Random.Next(1_000)))
         {
-            await OperateAsync(BackupAction.BackUpNow);
+            await OperateAsync(RpcCalls.BackUpNow);
             foreach (var (key, bytes) in World.Bucket.Objects)
             {
                 if (key.Contains("/points/", StringComparison.Ordinal) && _seen.Add(key))

@@ -13,7 +13,7 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
     {
         for (
             var (askedMs, end) = (NowMs, World.Now + (3 * ProgressMax));
-            (await OperateAsync(BackupAction.Describe)).Status is { } status && status.CompleteMs < askedMs;
+            (await OperateAsync(RpcCalls.DescribeBackup)).Status is { } status && status.CompleteMs < askedMs;
             await Delay(200)
         )
         {
@@ -25,15 +25,15 @@ internal class PointWaiter(ClusterWorkload workload, string name) : AmqpActor(wo
     }
 
     /// <summary>No fault excuses a refusal.</summary>
-    protected async Task<BackupResponse> OperateAsync(BackupAction action, BackupRequest? request = null)
+    protected async Task<BackupResponse> OperateAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest? request = null)
+        where TRequest : class, IMessage<TRequest>, new()
     {
-        var call = RpcCalls.Of(action)!;
         RpcResult<BackupResponse> result = default;
         await RepeatAsync(BackupCoordinatorId, call.WriteRequest(request ?? new()), version: 0, response =>
         {
             result = call.ReadResponse(response);
             return result.Code == ErrorCode.InvalidRequest
-                ? throw World.Fail($"{action} is refused: {result.Error!.Message}")
+                ? throw World.Fail($"{call.Name} is refused: {result.Error!.Message}")
                 : result.Code;
         });
         return result.Response!;

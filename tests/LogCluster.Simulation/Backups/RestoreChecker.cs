@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -12,7 +13,7 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
     protected override async Task RunAsync()
     {
         await RestoreAsync();
-        await OperateAsync(BackupAction.Release, new() { Topics = [.. Cluster.Truth.Newest.Topics.Keys] });
+        await OperateAsync(RpcCalls.ResumeRestoredTopics, new() { Topics = [.. Cluster.Truth.Newest.Topics.Keys] });
         while (!Shared.IsEnding)
             await Delay(100);
 
@@ -57,7 +58,7 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
     /// <summary>The rate makes it last through the faults.</summary>
     private async Task RestoreAsync()
     {
-        var request = new BackupRequest
+        var request = new RestoreRequest
         {
             Scope = RestoreScope.All,
             Address = BackupScenario.Address,
@@ -67,7 +68,9 @@ internal sealed class RestoreChecker(ClusterWorkload workload, BackupLedger ledg
         BackupResponse.RestoreReport? report = null;
         for (; report is not { IsRunning: false, Problem: "" }; await Delay(200))
             report = (
-                await OperateAsync(report is { IsRunning: true } ? BackupAction.DescribeRestore : BackupAction.Restore, request)
+                report is { IsRunning: true }
+                    ? await OperateAsync(RpcCalls.DescribeRestore)
+                    : await OperateAsync(RpcCalls.StartRestore, request)
             ).Restore;
         if (report.TimeMs != atMs)
             throw World.Fail($"the restore has taken the point of {report.TimeMs} for {atMs}");

@@ -18,11 +18,11 @@ internal sealed class RestoreCoordinator(BackupContext node, StepSender steps)
     /// <summary>The report of the last restore; null without one, or if another coordinator must resume it.</summary>
     public BackupResponse.RestoreReport? Report => _job?.Plan.Report;
 
-    public async Task<BackupResponse.RestoreReport> PreviewAsync(BackupRequest request) =>
+    public async Task<BackupResponse.RestoreReport> PreviewAsync(RestoreRequest request) =>
         (await RestorePlanner.PlanAsync(node, steps, request)).Report;
 
     /// <summary>Starts a restore. Repeating the running request returns its report, and changed options restart it.</summary>
-    public async Task<BackupResponse.RestoreReport> BeginAsync(BackupRequest request)
+    public async Task<BackupResponse.RestoreReport> BeginAsync(RestoreRequest request)
     {
         using var turn = await _turn.AcquireAsync();
         if (_job is { Plan: { Report.IsRunning: true, Request: var running } } job)

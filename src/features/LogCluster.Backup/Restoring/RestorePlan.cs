@@ -5,7 +5,7 @@ namespace LogCluster.Backup.Restoring;
 
 /// <summary>The plan of one restore. Its report is first the preview, and then shows the progress.</summary>
 internal sealed record RestorePlan(
-    BackupRequest Request,
+    RestoreRequest Request,
     string Address,
     BackupArchive Archive,
     Selection Selection,

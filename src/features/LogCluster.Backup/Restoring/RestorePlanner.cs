@@ -23,11 +23,11 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         .Selection.Topics.Union(plan.Selection.DelayTopics)
         .ToDictionary(topic => topic.Name, StringComparer.Ordinal);
 
-    private BackupRequest Request => plan.Request;
+    private RestoreRequest Request => plan.Request;
 
     private Selection Selection => plan.Selection;
 
-    public static async Task<RestorePlan> PlanAsync(BackupContext node, StepSender steps, BackupRequest request)
+    public static async Task<RestorePlan> PlanAsync(BackupContext node, StepSender steps, RestoreRequest request)
     {
         var image = await node.FetchImageAsync();
         node.RequireLevel();

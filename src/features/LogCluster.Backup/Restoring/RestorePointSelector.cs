@@ -9,7 +9,7 @@ namespace LogCluster.Backup.Restoring;
 /// that cannot be served throws <see cref="InvalidDataException"/>. An instance serves one request.
 /// </summary>
 /// <param name="notes">Gets sentences for the operator.</param>
-internal sealed class RestorePointSelector(BackupContext node, BackupRequest request, List<string> notes)
+internal sealed class RestorePointSelector(BackupContext node, RestoreRequest request, List<string> notes)
 {
     private List<RestorePointName> _names = [];
 

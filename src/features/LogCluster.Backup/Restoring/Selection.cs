@@ -13,9 +13,9 @@ namespace LogCluster.Backup.Restoring;
 /// </summary>
 internal sealed class Selection
 {
-    private readonly BackupRequest _request;
+    private readonly RestoreRequest _request;
 
-    public Selection(BackupRequest request, StoredPoint stored)
+    public Selection(RestoreRequest request, StoredPoint stored)
     {
         var point = stored.Point;
         (_request, Stored, Definitions, Metadata) = (request, stored, Definitions.Of(point), SavedMetadata.RecordsOf(point));
@@ -61,7 +61,7 @@ internal sealed class Selection
 
     /// <summary>The log of the schema registry; null without one, and if the request leaves it out.</summary>
     public SavedTopic? Schemas =>
-        Point.Topics.Find(topic => topic.Name == RegistryCall.Topic && !BackupKeys.Matches(_request.Topics, topic.Name));
+        Point.Topics.Find(topic => topic.Name == RegistryCall.Topic && !BackupKeys.Matches(_request.ExcludedTopics, topic.Name));
 
     public RestoreScope Scope => _request.Scope;
 
@@ -94,7 +94,7 @@ internal sealed class Selection
         Settings[resource].Any(setting => setting is { Name: QueueResources.IdKey, Value.Length: > 0 });
 
     private bool MatchesTopic(string name) =>
-        Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !BackupKeys.Matches(_request.Topics, name);
+        Scope == RestoreScope.Topic ? name == _request.Name : Covers(name) && !BackupKeys.Matches(_request.ExcludedTopics, name);
 
     private bool NamesQueue(string virtualHost, string name) =>
         name == _request.Name && (_request.VirtualHost.Length == 0 || _request.VirtualHost == virtualHost);

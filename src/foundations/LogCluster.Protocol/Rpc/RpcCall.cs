@@ -35,6 +35,9 @@ public sealed class RpcCall<TRequest, TResponse>(
     where TRequest : class, IMessage<TRequest>
     where TResponse : class, IMessage<TResponse>
 {
+    /// <summary>The wire layout of the request; null if it is that of its own schema.</summary>
+    internal BackupLayout<TRequest>? Layout { get; init; }
+
     /// <summary>Returns the Kafka request that carries this call in an envelope.</summary>
     /// <param name="metadataOffset">The sender has applied the cluster metadata below this offset; 0 from a tool.</param>
     public DescribeClusterRequest WriteRequest(TRequest request, long metadataOffset = 0) =>
@@ -45,7 +48,7 @@ public sealed class RpcCall<TRequest, TResponse>(
                 {
                     Call = Id,
                     MetadataOffset = metadataOffset,
-                    Body = VersionPrefix.Encode(request),
+                    Body = Layout?.Encode(request) ?? VersionPrefix.Encode(request),
                 }
             ),
         };
@@ -59,7 +62,8 @@ public sealed class RpcCall<TRequest, TResponse>(
             _ => RpcClient.Unsupported,
         };
 
-    internal override IMessage? DecodeRequest(ReadOnlyMemory<byte> bytes) => VersionPrefix.Decode<TRequest>(bytes);
+    internal override IMessage? DecodeRequest(ReadOnlyMemory<byte> bytes) =>
+        Layout is null ? VersionPrefix.Decode<TRequest>(bytes) : Layout.Decode(bytes);
 }
 
 /// <summary>The permission that the sender of a call requires.</summary>

@@ -71,26 +71,26 @@ public static class RpcCalls
         new(RpcId.UploadEarly, ClusterAction, BulkBytes, StepSeconds, Idempotent);
 
     // Backup operations, from a tool to the backup coordinator.
-    public static RpcCall<BackupRequest, BackupResponse> DescribeBackup { get; } =
-        new(RpcId.DescribeBackup, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> StartBackup { get; } =
-        new(RpcId.StartBackup, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> StopBackup { get; } =
-        new(RpcId.StopBackup, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> BackUpNow { get; } =
-        new(RpcId.BackUpNow, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> PreviewRestore { get; } =
-        new(RpcId.PreviewRestore, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> StartRestore { get; } =
-        new(RpcId.StartRestore, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> DescribeRestore { get; } =
-        new(RpcId.DescribeRestore, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> CancelRestore { get; } =
-        new(RpcId.CancelRestore, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> ResumeRestoredTopics { get; } =
-        new(RpcId.ResumeRestoredTopics, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent);
-    public static RpcCall<BackupRequest, BackupResponse> ListRestorePoints { get; } =
-        new(RpcId.ListRestorePoints, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent);
+    public static RpcCall<EmptyMessage, BackupResponse> DescribeBackup { get; } =
+        new(RpcId.DescribeBackup, DescribeCluster, SmallBytes, AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Empty };
+    public static RpcCall<StartBackupRequest, BackupResponse> StartBackup { get; } =
+        new(RpcId.StartBackup, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Start };
+    public static RpcCall<EmptyMessage, BackupResponse> StopBackup { get; } =
+        new(RpcId.StopBackup, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Empty };
+    public static RpcCall<BackUpNowRequest, BackupResponse> BackUpNow { get; } =
+        new(RpcId.BackUpNow, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.BackUpNow };
+    public static RpcCall<RestoreRequest, BackupResponse> PreviewRestore { get; } =
+        new(RpcId.PreviewRestore, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Restore };
+    public static RpcCall<RestoreRequest, BackupResponse> StartRestore { get; } =
+        new(RpcId.StartRestore, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Restore };
+    public static RpcCall<EmptyMessage, BackupResponse> DescribeRestore { get; } =
+        new(RpcId.DescribeRestore, AlterCluster, SmallBytes, AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Empty };
+    public static RpcCall<EmptyMessage, BackupResponse> CancelRestore { get; } =
+        new(RpcId.CancelRestore, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Empty };
+    public static RpcCall<ResumeRestoredTopicsRequest, BackupResponse> ResumeRestoredTopics { get; } =
+        new(RpcId.ResumeRestoredTopics, AlterCluster, BulkBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.Resume };
+    public static RpcCall<ListRestorePointsRequest, BackupResponse> ListRestorePoints { get; } =
+        new(RpcId.ListRestorePoints, AlterCluster, SmallBytes, 2 * AdminTimeoutSeconds, Idempotent) { Layout = BackupLayout.List };
 
     // Backup and restore steps, from the backup coordinator to a broker.
     public static RpcCall<ShardRequest, SavedShareList> ReadShareStates { get; } =
@@ -131,21 +131,4 @@ public static class RpcCalls
     // From the backup coordinator to the active controller.
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =
         new(RpcId.RestoreMetadata, ClusterAction, BulkBytes, 30, Idempotent);
-
-    /// <summary>Returns the call for a backup operation; null for an unknown value.</summary>
-    public static RpcCall<BackupRequest, BackupResponse>? Of(BackupAction action) =>
-        action switch
-        {
-            BackupAction.Describe => DescribeBackup,
-            BackupAction.Start => StartBackup,
-            BackupAction.Stop => StopBackup,
-            BackupAction.BackUpNow => BackUpNow,
-            BackupAction.PreviewRestore => PreviewRestore,
-            BackupAction.Restore => StartRestore,
-            BackupAction.DescribeRestore => DescribeRestore,
-            BackupAction.CancelRestore => CancelRestore,
-            BackupAction.Release => ResumeRestoredTopics,
-            BackupAction.List => ListRestorePoints,
-            _ => null,
-        };
 }

@@ -30,9 +30,9 @@ public sealed class BackupClient(Cluster cluster)
     }
 
     /// <summary>Makes a call, and repeats it through a change of the coordinator. Each call may be repeated without harm.</summary>
-    public async Task<BackupResponse> CallAsync(BackupAction action, BackupRequest? request = null)
+    public async Task<BackupResponse> CallAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest? request = null)
+        where TRequest : class, IMessage<TRequest>, new()
     {
-        var call = RpcCalls.Of(action)!;
         for (var delay = new RetryDelay(cluster.Time, cluster.Timeout); ; await delay.WaitAsync())
         {
             try
@@ -41,7 +41,7 @@ public sealed class BackupClient(Cluster cluster)
                 if (result.IsSuccess)
                     return result.Response;
                 if (!result.Code.IsRetriable() || delay.IsOver)
-                    throw new AdminException($"{RefusalOf(action)}: {result.Error.Message}.") { Error = result.Code };
+                    throw new AdminException($"{RefusalOf(call.Id)}: {result.Error.Message}.") { Error = result.Code };
             }
             catch (IOException) when (call.Retry == RpcRetry.Idempotent && !delay.IsOver)
             {
@@ -54,8 +54,8 @@ public sealed class BackupClient(Cluster cluster)
     /// <param name="copyAgain">These topics are copied from their start.</param>
     public async Task<BackupResponse.BackupStatus> CopyNowAsync(IEnumerable<string> copyAgain, CancellationToken cancellation)
     {
-        var request = new BackupRequest { Topics = [.. copyAgain] };
-        var asked = (await CallAsync(BackupAction.BackUpNow, request)).Status!;
+        var request = new BackUpNowRequest { Topics = [.. copyAgain] };
+        var asked = (await CallAsync(RpcCalls.BackUpNow, request)).Status!;
         var (status, soundAt) = (asked, cluster.Time.GetTimestamp());
         while (status.ServedCount < asked.RequestedCount)
         {
@@ -64,9 +64,9 @@ public sealed class BackupClient(Cluster cluster)
             else if (cluster.Time.GetElapsedTime(soundAt) > cluster.Timeout)
                 throw new AdminException($"The backup is not complete: {problem}.");
             await Task.Delay(PollPause, cluster.Time, cancellation);
-            status = (await CallAsync(BackupAction.Describe)).Status!;
+            status = (await CallAsync(RpcCalls.DescribeBackup)).Status!;
             if (status.CoordinatorId != asked.CoordinatorId)
-                asked = status = (await CallAsync(BackupAction.BackUpNow, request)).Status!;
+                asked = status = (await CallAsync(RpcCalls.BackUpNow, request)).Status!;
         }
 
         return status;
@@ -75,22 +75,22 @@ public sealed class BackupClient(Cluster cluster)
     /// <summary>Runs a restore to completion, across coordinator failovers. Cancellation stops only the wait.</summary>
     /// <param name="request">It gets the backup and the time of the preview, so the same restore point is restored.</param>
     public async Task<BackupResponse.RestoreReport> RestoreAsync(
-        BackupRequest request,
+        RestoreRequest request,
         BackupResponse.RestoreReport preview,
         Action<BackupResponse.RestoreReport> onProgress,
         CancellationToken cancellation
     )
     {
         (request.BackupId, request.AtMs) = (preview.BackupId, preview.TimeMs);
-        var report = (await CallAsync(BackupAction.Restore, request)).Restore!;
+        var report = (await CallAsync(RpcCalls.StartRestore, request)).Restore!;
         while (report.IsRunning)
         {
             onProgress(report);
             await Task.Delay(PollPause, cluster.Time, cancellation);
-            var next = (await CallAsync(BackupAction.DescribeRestore)).Restore;
+            var next = (await CallAsync(RpcCalls.DescribeRestore)).Restore;
             if (next is { IsRunning: true } && next.RunId != report.RunId)
                 throw new AdminException("Another command started a restore, so this command no longer reports progress.");
-            report = next?.RunId == report.RunId ? next : (await CallAsync(BackupAction.Restore, request)).Restore!;
+            report = next?.RunId == report.RunId ? next : (await CallAsync(RpcCalls.StartRestore, request)).Restore!;
         }
 
         return report;
@@ -106,19 +106,20 @@ public sealed class BackupClient(Cluster cluster)
     public static double? AgeSecondsOf(BackupResponse.BackupStatus status, long timeMs) =>
         timeMs < 0 ? null : Math.Max(0, status.WallClockMs - timeMs) / 1000.0;
 
-    private static string RefusalOf(BackupAction action) =>
-        action switch
+    private static string RefusalOf(RpcId call) =>
+        call switch
         {
-            BackupAction.Describe => "Cannot describe the backup",
-            BackupAction.Start or BackupAction.BackUpNow => "Cannot back up",
-            BackupAction.List => "Cannot list the restore points",
-            BackupAction.Stop => "Cannot stop the backup",
-            BackupAction.CancelRestore => "Cannot cancel the restore",
-            BackupAction.Release => "Cannot resume retention",
+            RpcId.DescribeBackup => "Cannot describe the backup",
+            RpcId.StartBackup or RpcId.BackUpNow => "Cannot back up",
+            RpcId.ListRestorePoints => "Cannot list the restore points",
+            RpcId.StopBackup => "Cannot stop the backup",
+            RpcId.CancelRestore => "Cannot cancel the restore",
+            RpcId.ResumeRestoredTopics => "Cannot resume retention",
             _ => "Cannot restore",
         };
 
-    private async Task<RpcResult<BackupResponse>> SendAsync(RpcCall<BackupRequest, BackupResponse> call, BackupRequest request)
+    private async Task<RpcResult<BackupResponse>> SendAsync<TRequest>(RpcCall<TRequest, BackupResponse> call, TRequest request)
+        where TRequest : class, IMessage<TRequest>
     {
         var result = await cluster.CallAnyAsync(SendToAsync);
         return

@@ -4,6 +4,7 @@ using LogCluster.Admin.Health;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
@@ -55,7 +56,7 @@ internal static class BackupCommand
             options.KeyFile,
         }.WithChange(common, async context =>
         {
-            var request = new BackupRequest
+            var request = new StartBackupRequest
             {
                 Address = context.Get(address) ?? "",
                 Key = options.KeyOf(context),
@@ -69,7 +70,7 @@ internal static class BackupCommand
                 await RefuseLossAsync(context, request.RetentionMs);
             if (context.OnlyPreviews(request.Address.Length > 0 ? $"back up to {request.Address}" : "change the backup settings"))
                 return;
-            var status = (await context.Admin.Backups.CallAsync(BackupAction.Start, request)).Status!;
+            var status = (await context.Admin.Backups.CallAsync(RpcCalls.StartBackup, request)).Status!;
             Say(context, SettingsOf(status));
             if (status.LacksCredentials)
                 Say(context, FindingText.Of(new Finding.BackupWithoutKey()));
@@ -78,7 +79,7 @@ internal static class BackupCommand
 
     private static async Task RefuseLossAsync(CommandContext context, long retentionMs)
     {
-        var status = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!;
+        var status = (await context.Admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!;
         // A backup that is off does not know its oldest restore point.
         if (status.BackupId.Length > 0 && retentionMs < status.RetentionMs && status.OldestMs < status.WallClockMs - retentionMs)
             throw new LogctlException(
@@ -94,7 +95,7 @@ internal static class BackupCommand
             "logctl backup status"
         ).WithAction(common, async context =>
         {
-            var status = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!;
+            var status = (await context.Admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!;
             using (var rows = context.Rows("topic", "queue", "time", "ageSeconds|age", "bytes|size", "state"))
             {
                 foreach (var topic in status.Topics)
@@ -144,9 +145,9 @@ internal static class BackupCommand
             {
                 if (context.OnlyPreviews("disable the backup"))
                     return;
-                var address = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Address;
+                var address = (await context.Admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!.Address;
                 if (address.Length > 0)
-                    await context.Admin.Backups.CallAsync(BackupAction.Stop);
+                    await context.Admin.Backups.CallAsync(RpcCalls.StopBackup);
                 Say(
                     context,
                     address.Length > 0

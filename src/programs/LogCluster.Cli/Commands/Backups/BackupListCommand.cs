@@ -2,6 +2,7 @@ using System.CommandLine;
 using LogCluster.Backup.Format;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Cli.Commands.Backups;
 
@@ -36,7 +37,7 @@ internal static class BackupListCommand
     private static async Task<List<BackupResponse.ListedPoint>> ListAsync(CommandContext context, string? typed, string backupId)
     {
         if (typed is null)
-            return (await context.Admin.Backups.CallAsync(BackupAction.List, new() { BackupId = backupId })).Points;
+            return (await context.Admin.Backups.CallAsync(RpcCalls.ListRestorePoints, new() { BackupId = backupId })).Points;
         var address = BackupVerifyCommand.Parse(typed);
         using var store = BackupVerifyCommand.Open(address);
         return await PointHistory.ListAsync(new(address, store, TimeProvider.System, context.Cancellation), backupId);

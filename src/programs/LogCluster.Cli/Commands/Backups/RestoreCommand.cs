@@ -2,6 +2,7 @@ using System.CommandLine;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
@@ -104,13 +105,13 @@ internal static class RestoreCommand
                 throw new WrongCommandLineException("Use --with-users or --without-users, not both.");
             if (context.Get(replicas) < 1)
                 throw new WrongCommandLineException("--replicas must be at least 1.");
-            var request = new BackupRequest
+            var request = new RestoreRequest
             {
                 Scope = scope,
                 Name = scope == RestoreScope.All ? "" : context.Get(name),
                 NewName = context.Get(newName) ?? "",
                 VirtualHost = context.Get(host) ?? "",
-                Topics = [.. context.Get(except) ?? []],
+                ExcludedTopics = [.. context.Get(except) ?? []],
                 Address = context.Get(from) ?? "",
                 BackupId = context.Get(options.Backup) ?? "",
                 AtMs = options.TimeOf(context),
@@ -126,7 +127,7 @@ internal static class RestoreCommand
                     : -1
                 ),
             };
-            var preview = (await context.Admin.Backups.CallAsync(BackupAction.PreviewRestore, request)).Restore!;
+            var preview = (await context.Admin.Backups.CallAsync(RpcCalls.PreviewRestore, request)).Restore!;
             var report = context.Get(execute) ? await RunAsync(context, request, preview) : preview;
             Show(context, report, preview);
             ExecuteOption.Remind(context, execute);
@@ -139,7 +140,7 @@ internal static class RestoreCommand
 
     private static async Task<BackupResponse.RestoreReport> RunAsync(
         CommandContext context,
-        BackupRequest request,
+        RestoreRequest request,
         BackupResponse.RestoreReport preview
     )
     {

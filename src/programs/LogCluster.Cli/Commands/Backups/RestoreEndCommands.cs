@@ -1,7 +1,7 @@
 using LogCluster.Admin.Amqp;
 using LogCluster.Cli.Commands.Common;
 using LogCluster.Cli.Output;
-using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using static LogCluster.Cli.Commands.Backups.BackupOptions;
 
 namespace LogCluster.Cli.Commands.Backups;
@@ -27,7 +27,7 @@ internal static class RestoreEndCommands
         command.FormerName = "release";
         return command.WithChange(common, async context =>
         {
-            var waiting = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Unreleased;
+            var waiting = (await context.Admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!.Unreleased;
             var topics = context.Get(names) is [] ? waiting : [];
             foreach (var name in context.Get(names).Distinct(StringComparer.Ordinal))
             {
@@ -47,7 +47,7 @@ internal static class RestoreEndCommands
                     )
                 );
             if (context.Get(execute))
-                await context.Admin.Backups.CallAsync(BackupAction.Release, new() { Topics = topics });
+                await context.Admin.Backups.CallAsync(RpcCalls.ResumeRestoredTopics, new() { Topics = topics });
             using (
                 var rows = context.List(
                     "No restored topic has paused retention.",
@@ -82,8 +82,8 @@ internal static class RestoreEndCommands
             execute,
         }.WithChange(common, async context =>
         {
-            var topics = (await context.Admin.Backups.CallAsync(BackupAction.Describe)).Status!.Incomplete;
-            var status = context.Get(execute) ? (await context.Admin.Backups.CallAsync(BackupAction.CancelRestore)).Status : null;
+            var topics = (await context.Admin.Backups.CallAsync(RpcCalls.DescribeBackup)).Status!.Incomplete;
+            var status = context.Get(execute) ? (await context.Admin.Backups.CallAsync(RpcCalls.CancelRestore)).Status : null;
             using (var rows = context.List("No topic is partially restored.", "topic", "action"))
                 topics.ForEach(topic =>
                     rows.Write(
