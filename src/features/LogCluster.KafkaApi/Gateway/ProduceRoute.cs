@@ -57,7 +57,8 @@ internal static class ProduceRoute
 
         foreach (var (id, key, header, ticket) in batches)
         {
-            Invariant.Check(errors.TryGetValue(id, out var error));
+            var isKnown = errors.TryGetValue(id, out var error);
+            Invariant.Check(isKnown);
             // A leader that rejects a corrupt batch accepts the next batch on a direct connection too.
             var hasFailed = error.IsRetriable() && error != ErrorCode.CorruptMessage;
             if (ticket is not null)

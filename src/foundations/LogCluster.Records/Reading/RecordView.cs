@@ -74,7 +74,8 @@ public ref struct RecordHeadersView
 
     private NullableBytes ReadBytes()
     {
-        Invariant.Check(Varint.TryRead(_encoded, ref _position, out int length));
+        var isComplete = Varint.TryRead(_encoded, ref _position, out int length);
+        Invariant.Check(isComplete);
         if (length < 0)
             return NullableBytes.Null;
         var bytes = _encoded.Slice(_position, length);

@@ -30,7 +30,8 @@ internal static class Recompressor
         RecordBatchHeaderWriter.WriteAttributes(written, (short)attributes);
         RecordBatchHeaderWriter.WriteMaxTimestamp(written, walk.MaxTimestampMs);
         RecordBatchHeaderWriter.WriteCrc(written);
-        Invariant.Check(RecordBatchHeader.TryRead(written, out var header) == BatchReadStatus.Complete);
+        var status = RecordBatchHeader.TryRead(written, out var header);
+        Invariant.Check(status == BatchReadStatus.Complete);
         var length = output.Length;
         var rented = output.TakeArray();
         return new ValidatedBatch(rented.AsMemory(0, length), rented, header, walk, options.TimestampType);

@@ -23,7 +23,8 @@ public sealed class BatchReader(IDiskFile file, int position, int endPosition) :
     {
         get
         {
-            Invariant.Check(RecordBatchView.TryRead(Batch.Span, out var view) == BatchReadStatus.Complete);
+            var status = RecordBatchView.TryRead(Batch.Span, out var view);
+            Invariant.Check(status == BatchReadStatus.Complete);
             return view;
         }
     }

@@ -401,7 +401,8 @@ internal sealed class LogSegment
     /// </summary>
     public bool Retire()
     {
-        Invariant.Check(TryLease());
+        var isLeased = TryLease();
+        Invariant.Check(isLeased);
         KeepOpen();
         var others = Interlocked.Or(ref _leases, Retired) - 1;
         Release();

@@ -38,7 +38,8 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
     /// <summary>Checks only this partition. Its checkpoints are in the data directory, if the partition is still in one.</summary>
     public void RunPartition(string name, CancellationToken cancellation)
     {
-        Invariant.Check(PartitionDirectoryName.TryParse(name, out var parsed));
+        var isValid = PartitionDirectoryName.TryParse(name, out var parsed);
+        Invariant.Check(isValid);
         report.WasCleanlyClosed = File.Exists(PathOf(CleanShutdownMarker.FileName));
         if (File.Exists(PathOf(MetaProperties.FileName)))
             ReadCheckpoints();

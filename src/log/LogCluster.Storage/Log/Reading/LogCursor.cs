@@ -32,7 +32,8 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
     {
         get
         {
-            Invariant.Check(RecordBatchView.TryRead(Batch.Span, out var view) == BatchReadStatus.Complete);
+            var status = RecordBatchView.TryRead(Batch.Span, out var view);
+            Invariant.Check(status == BatchReadStatus.Complete);
             return view;
         }
     }
