@@ -110,14 +110,14 @@ public sealed class DeclaredWindowTests
             _window.Advance(_nowMs, _nowMs, (0, _log.Count));
             do
             {
-                while (_window.NextAvailable() is null && _window.NextOffset < _log.Count)
+                while (_window.AdvanceHead() is null && _window.NextOffset < _log.Count)
                     _window.Admit(new(_window.NextOffset, SourceBatch.None, _log[(int)_window.NextOffset].Facts));
                 Survey();
             } while (_window.DropSurplus());
 
             while (Next() is { } head && (Ready.Count() > _settings.Length?.CountMax || ReadyBytes() > _settings.Length?.BytesMax))
                 head.Death = DeathReason.Overflow;
-            Assert.Equal(Next()?.Offset, _window.NextAvailable()?.Offset);
+            Assert.Equal(Next()?.Offset, _window.AdvanceHead()?.Offset);
             Assert.Equal(Ready.Count(), _window.ReadyCount);
             Assert.Equal(_log.Find(message => message.IsOpen)?.Offset ?? _log.Count, _window.StartOffset);
             Assert.Equal(_log.Count(message => !message.IsOpen) - _window.StartOffset, _window.DoneCount);
@@ -152,7 +152,7 @@ public sealed class DeclaredWindowTests
 
         private void Deliver()
         {
-            if (_window.NextAvailable() is { } record)
+            if (_window.AdvanceHead() is { } record)
                 Deliver(record);
         }
 
@@ -168,7 +168,9 @@ public sealed class DeclaredWindowTests
             }
 
             var expected = Next(message => message.Offset % 3 > 0);
-            Assert.Equal(expected?.Offset, _cursor.Peek()?.Offset);
+            Assert.Equal(expected?.Offset, _cursor.Matches.FirstOrDefault()?.Offset);
+            _cursor.DiscardStaleMatches();
+            Assert.Equal(expected?.Offset, _cursor.FirstMatch?.Offset);
             if (expected is not null)
                 Deliver(_cursor.Select());
 

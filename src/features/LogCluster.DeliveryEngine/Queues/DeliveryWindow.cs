@@ -227,7 +227,8 @@ public sealed class DeliveryWindow
 
     private bool IsOvertaken => _available.Count > 0 && Head is null;
 
-    private OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
+    /// <summary>The first available record. It may have expired since the last <see cref="AdvanceHead"/>.</summary>
+    public OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
 
     /// <summary>Call it before each other change. It ends the locks and backoffs that are due, so a late acknowledgement fails.</summary>
     /// <param name="log">The offsets that holders may get.</param>
@@ -239,7 +240,7 @@ public sealed class DeliveryWindow
         Members.EndDueLocks();
         while (_backingOff.TryPeek(out var record, out var dueMs) && dueMs <= monotonicMs)
             Offer(record, afterMs: 0);
-        _ = NextAvailable();
+        _ = AdvanceHead();
         Invariant.Check(_byOffset.Count == _open.Count);
         Invariant.Check(OpenCount >= _available.Count + AcquiredCount + _backingOff.Count + Dead.WaitingCount + Dead.RoutedCount);
     }
@@ -253,8 +254,8 @@ public sealed class DeliveryWindow
             ? record.State != RecordState.Archiving
             : offset >= _log.Start && offset < _log.End && _backlog.Contains(offset);
 
-    /// <summary>The record that a holder gets next. Records before it that must not be delivered any more are given up here.</summary>
-    public OpenRecord? NextAvailable()
+    /// <summary>Discards or dead-letters the undeliverable records at the head, and returns the record that a holder gets next.</summary>
+    public OpenRecord? AdvanceHead()
     {
         while (Head is { } record && !Consumers.MayStillClaim(record))
         {
@@ -322,7 +323,7 @@ public sealed class DeliveryWindow
     public bool DropSurplus()
     {
         var hasDropped = false;
-        while (Settings.Length is { DropsHead: true } && NextAvailable() is { } record && _failpoints.IsTooLong(KnownRoom))
+        while (Settings.Length is { DropsHead: true } && AdvanceHead() is { } record && _failpoints.IsTooLong(KnownRoom))
         {
             // A record that has arrived since the last delivery belongs to the consumer that waits.
             if (Consumers.IsWaiting)

@@ -161,7 +161,7 @@ public sealed class MemberLocks
     /// <summary>The caller locks each record before it asks for the next.</summary>
     private IEnumerable<OpenRecord> Candidates()
     {
-        while (HeldCount < Settings.LocksMax && _window.NextAvailable() is { } record && !_window.IsExpired(record))
+        while (HeldCount < Settings.LocksMax && _window.AdvanceHead() is { } record && !_window.IsExpired(record))
             yield return record;
     }
 

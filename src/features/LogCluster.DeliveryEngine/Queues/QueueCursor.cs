@@ -1,3 +1,5 @@
+using LogCluster.Core;
+
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
@@ -27,6 +29,15 @@ public sealed class QueueCursor
     /// <summary>Whether the cursor has room for enough matches to be worth a read of the log.</summary>
     public bool HasRoom => _matches.Count <= _window.Cursors.ReadAheadCount / 2;
 
+    /// <summary>The matches that can be delivered now, in delivery order.</summary>
+    public IEnumerable<OpenRecord> Matches =>
+        _matches.Count == 0
+            ? []
+            : _matches.TakeWhile(match => StateOf(match) != MatchState.Withheld).Where(match => StateOf(match) == MatchState.Deliverable);
+
+    /// <summary>The first match, if it can be delivered. Call <see cref="DiscardStaleMatches"/> first.</summary>
+    public OpenRecord? FirstMatch => _matches.Min is { } match && StateOf(match) == MatchState.Deliverable ? match : null;
+
     public void AdvanceTo(long offset) => Position = Math.Max(Position, offset);
 
     /// <summary>Moves the cursor back, and forgets its matches from that offset on.</summary>
@@ -39,37 +50,32 @@ public sealed class QueueCursor
     /// <summary>Adds a matching record below the position. If the cursor is full, it rewinds to find the record later.</summary>
     public void Add(OpenRecord match)
     {
+        Invariant.Check(match.Offset < Position);
         if (IsFull)
             Rewind(match.Offset);
         else if (_matches.Add(match))
             _window.Cursors.MatchCount++;
     }
 
-    /// <summary>
-    /// Returns the first match whose record is ready, or null. Records before it that have expired or failed too often are given up.
-    /// </summary>
-    public OpenRecord? Peek()
+    /// <summary>Removes the leading matches that are stale. Unless the cursor browses, it dead-letters the undeliverable records.</summary>
+    public void DiscardStaleMatches()
     {
         for (; _matches.Min is { } match; Skip())
         {
-            if (!IsReady(match.Offset))
-                continue;
-            if (_selects && _window.Cursors.IsSaturated && !_window.HasReached(match.Offset))
-                return null;
-            var hasAttemptsLeft = _window.HasAttemptsLeft(_window.Cursors.DeliveryCountOf(match.Offset));
-            if (hasAttemptsLeft && !_window.IsExpired(match))
-                return match;
-            if (_selects)
-                _window.BeginArchiving(Select(), hasAttemptsLeft ? DeathReason.Expired : DeathReason.DeliveryLimit);
+            var state = StateOf(match);
+            if (state is MatchState.Deliverable or MatchState.Withheld)
+                return;
+            if (_selects && state != MatchState.Taken)
+                _window.BeginArchiving(Select(), state == MatchState.Expired ? DeathReason.Expired : DeathReason.DeliveryLimit);
         }
-
-        return null;
     }
 
-    /// <summary>Opens the record of the match that <see cref="Peek"/> has returned, for <see cref="ConsumerHolds.Deliver"/>.</summary>
+    /// <summary>Opens the record of the <see cref="FirstMatch"/>, for <see cref="ConsumerHolds.Deliver"/>.</summary>
     public OpenRecord Select()
     {
-        var record = _window.Open(_matches.Min!.Offset)!;
+        Invariant.Check(_selects && _matches.Min?.Offset < Position);
+        var record = _window.Open(_matches.Min!.Offset);
+        Invariant.Check(record is { Holder: null });
         record.Describe(_matches.Min);
         record.IsSelected = true;
         return record;
@@ -78,12 +84,33 @@ public sealed class QueueCursor
     /// <summary>Removes the first match.</summary>
     public void Skip()
     {
+        Invariant.Check(_matches.Count > 0);
         _matches.Remove(_matches.Min!);
         _window.Cursors.MatchCount--;
     }
+
+    private MatchState StateOf(OpenRecord match) =>
+        !IsReady(match.Offset) ? MatchState.Taken
+        : _selects && _window.Cursors.IsSaturated && !_window.HasReached(match.Offset) ? MatchState.Withheld
+        : !_window.HasAttemptsLeft(_window.Cursors.DeliveryCountOf(match.Offset)) ? MatchState.OverDeliveryLimit
+        : _window.IsExpired(match) ? MatchState.Expired
+        : MatchState.Deliverable;
 
     private bool IsReady(long offset) =>
         _window.Find(offset) is { } record
             ? record.State == RecordState.Available || (record.State == RecordState.Blocked && _window.IsEarly(record))
             : _window.IsPending(offset);
+
+    private enum MatchState
+    {
+        Deliverable,
+
+        /// <summary>The stored state is saturated, so the match waits until the window reaches it.</summary>
+        Withheld,
+
+        /// <summary>The record is no longer ready, usually because another holder has acquired it.</summary>
+        Taken,
+        Expired,
+        OverDeliveryLimit,
+    }
 }

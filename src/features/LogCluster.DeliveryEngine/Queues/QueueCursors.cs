@@ -1,4 +1,5 @@
 using LogCluster.Coordinators.ShareStates;
+using LogCluster.Core;
 using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
@@ -32,7 +33,7 @@ public sealed class QueueCursors
     public long ScanEndOffset => Math.Min(EndOffset, (_backlog as IBacklogSurvey)?.EndOffset ?? EndOffset);
 
     /// <summary>An upper bound on the priorities of the ready records.</summary>
-    public int TopPriority => Math.Max(_backlog.NextPriority, _window.NextAvailable()?.Facts.Priority ?? 0);
+    public int TopPriority => Math.Max(_backlog.NextPriority, _window.Head?.Facts.Priority ?? 0);
 
     /// <summary>The first requeued record that the driver must show to the cursors again, before any of them selects; or null.</summary>
     public long? FirstRequeued => _requeued is { Count: > 0 } ? _requeued.Min : null;
@@ -57,7 +58,9 @@ public sealed class QueueCursors
     public void Close(QueueCursor cursor)
     {
         cursor.Rewind(0);
-        _requeued = --Count > 0 ? _requeued : null;
+        Count--;
+        Invariant.Check(Count > 0 || (Count == 0 && MatchCount == 0));
+        _requeued = Count > 0 ? _requeued : null;
     }
 
     /// <summary>Returns the first offset from this one on whose record may be unfinished, so that a scan skips the others.</summary>

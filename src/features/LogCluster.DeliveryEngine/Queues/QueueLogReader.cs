@@ -104,7 +104,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         foreach (var batch in new RecordBatchEnumerator(batches))
         {
             var header = batch.Header;
-            _ = window.NextAvailable();
+            _ = window.AdvanceHead();
             // With priorities, the next record may lie in an earlier batch, or in a much later one.
             if (window.IsFull || window.NextOffset < position || (window.AvailableCount >= wanted && !window.HasInherited))
                 break;

@@ -509,7 +509,7 @@ public sealed class SharePartition : IOffsetWaiter
     private void AfterUse(DeliveryWindow window)
     {
         _memory.Set(_stored.IsClosed ? 0 : EmptyBytes + window.SizeBytes + (InFlight is null ? 0 : ShipmentBytes));
-        if (_hasWaitingFetches && window.Members.HeldCount < window.Settings.LocksMax && window.NextAvailable() is not null)
+        if (_hasWaitingFetches && window.Members.HeldCount < window.Settings.LocksMax && window.AdvanceHead() is not null)
         {
             _hasWaitingFetches = false;
             Offers.Set();

@@ -54,7 +54,7 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
                     error = log.Survey(survey, window.Settings.Scan);
                 if (error == ErrorCode.None && MustScan(window, request))
                     error = log.Scan(window, Math.Max(request.Count, readAhead), request.Buffers);
-                _ = window.NextAvailable();
+                _ = window.AdvanceHead();
                 IsStalled = before == (survey?.EndOffset, window.NextOffset);
                 if (IsStalled || request.Buffers is { EndsFill: true })
                     break;

@@ -41,6 +41,8 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
     /// <summary>Returns the monotonic time at which another step has work, which may be in the past.</summary>
     public long NextDueMs()
     {
+        if (Searches.Exists(search => search is { IsActive: true, Browser.IsPassComplete: true }))
+            return node.MonotonicMs;
         var dueMs = window.Cursors.FirstRequeued is null ? long.MaxValue : node.MonotonicMs;
         foreach (var search in Searches.Where(MustScan))
             dueMs = Math.Min(dueMs, search.PausedUntilMs);
@@ -54,6 +56,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
     {
         // The fill surveys new records, and wakes the leader at the next one.
         var isSurveying = store.Fill(window, new(Count: 0));
+        Reposition();
         if (node.MonotonicMs < _retryAtMs)
             return;
         _stepsLeft = StepsPerTurn;
@@ -70,16 +73,25 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
         _retryAtMs = node.MonotonicMs + RetryPauseMs;
     }
 
-    private bool MustScan(QueueSearch search)
+    /// <summary>Moves the cursors as far as that requires no read: to a browser's next pass, or to the next hit in the index.</summary>
+    private void Reposition()
     {
-        if (search.ConsumerCount == 0 || search.IsTooCostly)
-            return false;
-        search.Browser?.Continue();
-        if (search.Selector?.CorrelationId is { } id && search.Cursor.Position < (_index ??= new(window)).EndOffset)
-            search.Cursor.AdvanceTo(_index.NextFrom(search.Cursor.Position, id));
-        return search.Cursor.HasRoom
-            && search.Cursor.Position < Math.Min(window.Cursors.EndOffset, search.Browser?.EndOffset ?? long.MaxValue);
+        foreach (var search in Searches.Where(search => search.IsActive))
+        {
+            if (search.Browser is { IsPassComplete: true } browser)
+                browser.BeginNextPass();
+            if (search.Selector?.CorrelationId is not { } id)
+                continue;
+            _index ??= new(window);
+            if (search.Cursor.Position < _index.EndOffset)
+                search.Cursor.AdvanceTo(_index.NextFrom(search.Cursor.Position, id));
+        }
     }
+
+    private bool MustScan(QueueSearch search) =>
+        search.IsActive
+        && search.Cursor.HasRoom
+        && search.Cursor.Position < Math.Min(window.Cursors.EndOffset, search.Browser?.EndOffset ?? long.MaxValue);
 
     private bool TryScanRequeued()
     {
@@ -157,6 +169,7 @@ internal sealed class BacklogScanner(DeliveryWindow window, IQueueStore store, M
     {
         const int StepsPerRecord = 10;
         _stepsLeft -= StepsPerRecord;
+        search.Browser?.Observe(record);
         if (search.Includes(record) && Matches(search, fields))
             search.Cursor.Add(record);
     }
@@ -197,7 +210,23 @@ internal sealed class QueueSearch(QueueCursor cursor, MessageSelector? selector,
     /// <summary>Whether an evaluation has exceeded its limit. The consumers are then cancelled, since they would miss a message.</summary>
     public bool IsTooCostly { get; set; }
 
+    public bool IsActive => ConsumerCount > 0 && !IsTooCostly;
+
+    /// <summary>Whether the cursor has a match that its consumers may receive now.</summary>
+    public bool HasMatch => cursor.Matches.Any(match => Membership is null || Includes(match));
+
     public bool IsShared => Browser is null && Membership is null && !IsTooCostly;
+
+    /// <summary>Removes the leading matches that are stale, or whose groups other channels have taken since the scan.</summary>
+    public void DiscardStaleMatches()
+    {
+        cursor.DiscardStaleMatches();
+        while (Membership is not null && cursor.FirstMatch is { } match && !Includes(match))
+        {
+            cursor.Skip();
+            cursor.DiscardStaleMatches();
+        }
+    }
 
     /// <summary>Applies the filter, except for the selector.</summary>
     public bool Includes(OpenRecord record) =>

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.DeliveryEngine.Queues;
 
 namespace LogCluster.QueueService.Leaders;
@@ -32,21 +33,25 @@ internal sealed class BrowseOrder
     /// <summary>The offset at which the current pass ends.</summary>
     public long EndOffset => _priority == LastPass ? long.MaxValue : _backlogEndOffset;
 
+    /// <summary>Whether the current pass has no further message, so that the next one must begin.</summary>
+    public bool IsPassComplete => _cursor.Position >= EndOffset && !_cursor.Matches.Any();
+
     public List<long> BookmarkAfter(OpenRecord record) => [_backlogEndOffset, _priority, _nextPriority, record.Offset + 1];
 
     /// <summary>Returns whether a record belongs to the current pass.</summary>
-    public bool Includes(OpenRecord record)
+    public bool Includes(OpenRecord record) => record.Offset < EndOffset && (_priority == LastPass || record.Facts.Priority == _priority);
+
+    /// <summary>Records the priority of a scanned record, so that the next pass skips the unused priorities.</summary>
+    public void Observe(OpenRecord record)
     {
         if (record.Facts.Priority < _priority)
             _nextPriority = Math.Max(_nextPriority, record.Facts.Priority);
-        return record.Offset < EndOffset && (_priority == LastPass || record.Facts.Priority == _priority);
     }
 
-    /// <summary>Begins the next pass if the current one is complete.</summary>
-    public void Continue()
+    public void BeginNextPass()
     {
-        if (_cursor.Position < EndOffset || _cursor.Peek() is not null)
-            return;
+        Invariant.Check(IsPassComplete);
+        _cursor.DiscardStaleMatches();
         (_priority, _nextPriority) = (_nextPriority, LastPass);
         _cursor.Rewind(_priority == LastPass ? _backlogEndOffset : 0);
     }

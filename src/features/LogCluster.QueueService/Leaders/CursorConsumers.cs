@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
@@ -42,7 +43,7 @@ internal sealed class CursorConsumers
     /// <summary>Whether messages are ready, but no consumer's selector matches any of them.</summary>
     public bool HasOnlyUnmatched =>
         _turns.Count > 0
-        && _window.NextAvailable() is not null
+        && _window.Head is not null
         && _turns.Active.All(consumer => consumer.Search is { Selector: not null } search && IsExhausted(search));
 
     /// <inheritdoc cref="BacklogScanner.NextDueMs"/>
@@ -98,6 +99,7 @@ internal sealed class CursorConsumers
     {
         if (consumer.Search is not { } search)
             return;
+        Invariant.Check(search.ConsumerCount > 0);
         _consumers.Remove(consumer);
         consumer.Search = null;
         if (--search.ConsumerCount > 0)
@@ -126,7 +128,9 @@ internal sealed class CursorConsumers
             Line(consumer, lastOffset: -1);
         while (chosen.Count < countMax && bytesMax > 0 && line.TryDequeue(out var turn, out _))
         {
-            if (Peek(turn.Consumer.Search!) is not { } match || match.Offset < turn.LastOffset || offsets.Contains(match.Offset))
+            var search = turn.Consumer.Search!;
+            search.DiscardStaleMatches();
+            if (search.Cursor.FirstMatch is not { } match || match.Offset < turn.LastOffset || offsets.Contains(match.Offset))
                 continue;
             if (TryDeliver(turn.Consumer, match) is not { } delivery)
                 continue;
@@ -151,14 +155,6 @@ internal sealed class CursorConsumers
         }
     }
 
-    /// <summary>Returns the next match, skipping those whose groups other channels have taken since the scan.</summary>
-    private static OpenRecord? Peek(QueueSearch search)
-    {
-        while (search.Membership is not null && search.Cursor.Peek() is { } match && !search.Includes(match))
-            search.Cursor.Skip();
-        return search.Cursor.Peek();
-    }
-
     private bool IsServed(QueueConsumer consumer) =>
         consumer.State.Browses
         || (
@@ -167,11 +163,10 @@ internal sealed class CursorConsumers
             && !_window.Consumers.Prepared.HasOrphanedGroup(AttachedChannel.IsConsuming)
         );
 
-    private bool IsExhausted(QueueSearch search)
-    {
-        search.Browser?.Continue();
-        return Peek(search) is null && search.Cursor.Position >= _window.Cursors.EndOffset && _window.Cursors.FirstRequeued is null;
-    }
+    private bool IsExhausted(QueueSearch search) =>
+        search.Cursor.Position >= _window.Cursors.EndOffset
+        && _window.Cursors.FirstRequeued is null
+        && search is { HasMatch: false, Browser: null or { IsPassComplete: false } };
 
     private PendingDelivery? TryDeliver(QueueConsumer consumer, OpenRecord match)
     {
@@ -192,6 +187,7 @@ internal sealed class CursorConsumers
             return null;
         }
 
+        Invariant.Check(_groups?.IsOpenTo(consumer.Channel.Id, match.Facts.GroupHash) != false);
         if (!_window.Consumers.TryReserve(match))
             return null;
         var delivery = PendingDelivery.Of(search.Cursor.Select(), consumer.Channel, consumer, _window);
@@ -228,6 +224,7 @@ internal sealed class CursorConsumers
 
     private void Close(QueueSearch search)
     {
+        Invariant.Check(search.ConsumerCount == 0);
         _scanner.Searches.Remove(search);
         _window.Cursors.Close(search.Cursor);
     }

@@ -170,7 +170,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         _withReserved.RemoveAll(consumer => consumer.Reserved is null);
         if (window.NextExpiryMs == long.MaxValue)
             return false;
-        var head = window.NextAvailable();
+        var head = window.AdvanceHead();
         foreach (var consumer in _turns.Active)
         {
             if (window.Settings.IsHeld)
@@ -180,7 +180,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         }
 
         ReserveExpired(window);
-        return window.NextAvailable() != head;
+        return window.AdvanceHead() != head;
     }
 
     /// <summary>Responds to basic.get, unless the request has to be repeated.</summary>
@@ -304,7 +304,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         for (var i = 0; i < DeliveriesPerTurn; i++)
         {
             window.Consumers.RoomSinceMs = _roomSinceMs = _turns.Active.Min(one => (long?)one.Room.SinceMs) ?? long.MaxValue;
-            if (window.NextAvailable() is not { } record || !window.IsExpired(record))
+            if (window.AdvanceHead() is not { } record || !window.IsExpired(record))
                 return;
             WaitsForMark = !window.Consumers.TryReserve(record);
             if (WaitsForMark)
@@ -437,7 +437,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             _turns.PassAll();
         // One read serves ascending offsets, and takes whole batches.
         var (last, batchBytes) = ((OpenRecord?)null, 0L);
-        while (_unread.Count < count && bytes > 0 && window.NextAvailable() is { } record)
+        while (_unread.Count < count && bytes > 0 && window.AdvanceHead() is { } record)
         {
             batchBytes += record.Batch == last?.Batch ? 0 : record.Batch.SizeBytes;
             if (last is not null && (record.Offset < last.Offset || (record.Batch != last.Batch && batchBytes > DeliveryTurnBytes)))
@@ -478,7 +478,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         {
             batchBytes += record.Batch == last?.Batch ? 0 : record.Batch.SizeBytes;
             if (
-                window.NextAvailable()?.Offset < record.Offset
+                window.AdvanceHead()?.Offset < record.Offset
                 || (last is not null && record.Batch != last.Batch && batchBytes > DeliveryTurnBytes)
             )
                 break;
@@ -498,7 +498,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         if (!MayDeliver(window))
             return GetOutcome.Answered;
         var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
-        if (window.NextAvailable() is not { } record)
+        if (window.AdvanceHead() is not { } record)
             return hasMore ? GetOutcome.MustReadOn : GetOutcome.Answered;
         if (!window.Consumers.TryReserve(record))
             return GetOutcome.WaitsForMark;
@@ -523,7 +523,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         )
             return GetOutcome.Answered;
         var hasMore = store.Fill(window, new(Count: 1, IsForHolder: true));
-        return window.NextAvailable() is not null ? GetOutcome.WaitsForDelivery
+        return window.AdvanceHead() is not null ? GetOutcome.WaitsForDelivery
             : hasMore ? GetOutcome.MustReadOn
             : GetOutcome.Answered;
     }

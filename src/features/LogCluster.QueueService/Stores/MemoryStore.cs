@@ -222,7 +222,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             return false;
         for (var i = 0; i < MessagesPerFill && MayAdmit(); i++)
             Admit(new(_window.NextOffset, SourceBatch.None, _spill.FactsOf(_window.NextOffset)));
-        _ = _window.NextAvailable();
+        _ = _window.AdvanceHead();
         Charge();
         return MayAdmit() && _window.AvailableCount < wantedCount;
 
