@@ -63,8 +63,9 @@ public sealed class PreparedSettlements
         if (Find(producer) is not null || _recent.Exists(recent => (recent.ProducerId, recent.ProducerEpoch) == producer))
             return ErrorCode.None;
         var seen = new HashSet<long>();
-        foreach (var (offset, _) in settlements)
+        foreach (var (offset, outcome) in settlements)
         {
+            Invariant.Check(outcome is Settlement.Accepted or Settlement.Rejected);
             var isFirst = seen.Add(offset);
             if (
                 !isFirst
@@ -88,6 +89,7 @@ public sealed class PreparedSettlements
             },
             long.MaxValue
         );
+        Invariant.Check(Find(producer)?.Offsets.Count == settlements.Count);
         return ErrorCode.None;
     }
 
@@ -97,9 +99,15 @@ public sealed class PreparedSettlements
         HasChanges = true;
         if (Find(producer) is not { } holder)
             return 0;
+        Invariant.Check(holder.Offsets.All(offset => _window.Find(offset)?.Holder == holder));
         _prepared.Remove(holder);
         var held = SettlementsOf(holder.Stored).Where(one => holder.Offsets.Contains(one.Offset));
-        return _window.Consumers.Settle(holder, held.Select(one => (one.Offset, isCommit ? one.Outcome : Settlement.Requeued)));
+        var acceptedCount = _window.Consumers.Settle(
+            holder,
+            held.Select(one => (one.Offset, isCommit ? one.Outcome : Settlement.Requeued))
+        );
+        Invariant.Check(holder.Offsets.Count == 0);
+        return acceptedCount;
     }
 
     /// <summary>Commits a transaction that has just been prepared, and has no other participant.</summary>
@@ -155,6 +163,7 @@ public sealed class PreparedSettlements
 
     private void Hold(DeclaredNotes.PreparedTransaction stored, long endOffset)
     {
+        Invariant.Check(Find((stored.ProducerId, stored.ProducerEpoch)) is null);
         // After a truncation, the offsets beyond the log will belong to other records.
         if (stored.Ranges is [.., var last] && last.First + last.Count > endOffset)
             stored.Ranges = RangesOf(SettlementsOf(stored).Where(one => one.Offset < endOffset));

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
@@ -27,6 +28,7 @@ public sealed class ClientTransaction
     private readonly List<(ChannelConsumers Channel, UnsettledDelivery Delivery, ReadOnlyMemory<byte> Annotations)> _settlements = [];
     private string? _failure;
     private int _arrivingCount;
+    private State _state;
 
     internal ClientTransaction(ClientSession session)
     {
@@ -37,11 +39,16 @@ public sealed class ClientTransaction
     private AmqpContext Node => _session.Node;
 
     /// <summary>Announces a send that its link has not processed yet. A commit waits for its <see cref="EndSend"/>.</summary>
-    public void BeginSend() => _arrivingCount++;
+    public void BeginSend()
+    {
+        Invariant.Check(_state == State.Open);
+        _arrivingCount++;
+    }
 
     /// <param name="failure">Why the message was not accepted, which fails the commit; otherwise null.</param>
     public void EndSend(string? failure)
     {
+        Invariant.Check(_arrivingCount > 0);
         _arrivingCount--;
         if (failure is not null)
             Fail(failure);
@@ -53,6 +60,8 @@ public sealed class ClientTransaction
     /// </summary>
     public async Task<string?> CommitAsync()
     {
+        Invariant.Check(_state == State.Open);
+        _state = State.Committing;
         var result = await DecideAsync();
         if (result.Failure is null)
             SendReplies();
@@ -70,7 +79,11 @@ public sealed class ClientTransaction
     }
 
     /// <summary>Discards the sends, and requeues the received messages as failed deliveries.</summary>
-    public Task RollbackAsync() => EndAsync(isCommitted: false, "rolled_back");
+    public Task RollbackAsync()
+    {
+        Invariant.Check(_state == State.Open);
+        return EndAsync(isCommitted: false, "rolled_back");
+    }
 
     /// <summary>Buffers a routed message, and takes its lease.</summary>
     internal void Add(EnlistedSend send)
@@ -84,6 +97,7 @@ public sealed class ClientTransaction
     /// <summary>Buffers a settlement. The channel holds the message until the transaction ends.</summary>
     internal void Add(ChannelConsumers channel, UnsettledDelivery delivery, Settlement outcome, ReadOnlyMemory<byte> annotations)
     {
+        Invariant.Check(_state == State.Open);
         delivery.Pending = outcome;
         _settlements.Add((channel, delivery, TryCharge(EntryBytes + annotations.Length) ? annotations : default));
     }
@@ -128,6 +142,7 @@ public sealed class ClientTransaction
     /// <summary>Groups the work by partition. It checks the permissions again, because they may have been revoked.</summary>
     private CommitPlan Plan()
     {
+        Invariant.Check(_arrivingCount == 0);
         var plan = new CommitPlan();
         foreach (var (message, exchange, queues, delayedTargets, _) in _sends)
         {
@@ -185,6 +200,8 @@ public sealed class ClientTransaction
     /// <summary>Releases the work. Queue leaders ignore these settlements for prepared messages, which follow the stored outcome.</summary>
     private async Task EndAsync(bool isCommitted, string result)
     {
+        Invariant.Check(_state != State.Ended);
+        _state = State.Ended;
         if (_sends.Count + _settlements.Count > 0 || _failure is not null)
             Node.Metrics?.Transactions.Add(1, new KeyValuePair<string, object?>("result", result));
         if (isCommitted)
@@ -195,6 +212,13 @@ public sealed class ClientTransaction
             channel.Settle(delivery, isCommitted ? delivery.Pending!.Value : Settlement.Requeued, isCommitted ? annotations : default);
         foreach (var channel in _settlements.Select(one => one.Channel).Distinct().Where(channel => channel.Unsettled.PushedCount == 0))
             await channel.DeferredClose;
+    }
+
+    private enum State
+    {
+        Open,
+        Committing,
+        Ended,
     }
 }
 

@@ -58,6 +58,7 @@ internal sealed class StagedMessages(IQueueStore store, MemoryBudget budget)
             Release(_committed.Dequeue());
         }
 
+        Invariant.Check(_undecided.Count + _committed.Count > 0 || _memory.Bytes == 0);
         return _committed.Count < count;
     }
 

@@ -14,13 +14,23 @@ internal sealed class CommitAttempts(AmqpContext node)
     private readonly long _endMs = node.MonotonicMs + TimeoutMs;
     private AmqpException? _failure;
 
-    /// <summary>Whether the following requests commit the transaction when they succeed.</summary>
-    public bool IsDeciding { get; set; }
-
-    /// <summary>Whether a deciding request got no definite response, so that a later failure does not prove a rollback.</summary>
-    public bool IsInDoubt { get; private set; }
+    public CommitState State { get; private set; }
 
     public static ErrorCode ErrorOf(TransactionResponse? response) => (ErrorCode?)response?.Code ?? ErrorCode.RequestTimedOut;
+
+    /// <summary>Announces that the following requests commit the transaction if they succeed.</summary>
+    public void BeginDecision()
+    {
+        Invariant.Check(State == CommitState.Preparing && _failure is null);
+        State = CommitState.Deciding;
+    }
+
+    /// <summary>Returns to preparing, after a one-phase commit has certainly had no effect.</summary>
+    public void CancelDecision()
+    {
+        Invariant.Check(State == CommitState.Deciding);
+        State = CommitState.Preparing;
+    }
 
     /// <summary>Returns the first result that is not retriable. Throws <see cref="AmqpException"/> once the commit has failed.</summary>
     /// <param name="awaited">Names the resource in the timeout error.</param>
@@ -33,7 +43,8 @@ internal sealed class CommitAttempts(AmqpContext node)
             var error = await attempt();
             if (!error.IsRetriable())
                 return error;
-            IsInDoubt |= IsDeciding;
+            if (State == CommitState.Deciding)
+                State = CommitState.InDoubt;
             if (node.IsStopped || node.MonotonicMs >= _endMs)
                 throw Fail($"the commit timed out waiting for {awaited} ({error})");
             await node.PauseAsync(pauseMs);
@@ -43,4 +54,17 @@ internal sealed class CommitAttempts(AmqpContext node)
     /// <summary>Stops all concurrent requests, and returns the first failure for the caller to throw.</summary>
     public AmqpException Fail(string reason) =>
         Interlocked.CompareExchange(ref _failure, AmqpException.Precondition(reason), null) ?? _failure;
+}
+
+/// <summary>Determines what a failure of a commit proves about its outcome.</summary>
+internal enum CommitState
+{
+    /// <summary>No request can commit the transaction yet, so a failure rolls it back.</summary>
+    Preparing,
+
+    /// <summary>The current request commits the transaction. A definite error still proves a rollback.</summary>
+    Deciding,
+
+    /// <summary>A deciding request got no definite response, so a later failure does not prove a rollback.</summary>
+    InDoubt,
 }

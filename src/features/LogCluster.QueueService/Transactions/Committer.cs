@@ -49,7 +49,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
         }
         catch (AmqpException e)
         {
-            return new(e.Message, attempts.IsInDoubt, ReturnAsync(producer));
+            return new(e.Message, attempts.State == CommitState.InDoubt, ReturnAsync(producer));
         }
         catch (Exception e)
         {
@@ -90,17 +90,24 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
                 producer.Idempotent = await node.ProducerIds.TryNextAsync() is { } fresh ? (fresh, 0) : null;
             return producer.Idempotent is null ? ErrorCode.RequestTimedOut : ErrorCode.None;
         });
-        attempts.IsDeciding = true;
+        attempts.BeginDecision();
         var writer = new CommitWriter(transactionalId: null, producer.Idempotent!.Value, attempts, topology, links, node);
-        if (source is null)
-            return await writer.TryProduceAsync(plan.Writes.Keys.Single().Partition, plan.Writes.Values.Single());
-        await writer.PrepareAsync(source);
-        return true;
+        if (source is not null)
+        {
+            await writer.PrepareAsync(source);
+            return true;
+        }
+
+        var isCommitted = await writer.TryProduceAsync(plan.Writes.Keys.Single().Partition, plan.Writes.Values.Single());
+        if (!isCommitted)
+            attempts.CancelDecision();
+        return isCommitted;
     }
 
     private async Task CommitTwoPhaseAsync(CommitPlan plan, CommitProducer producer, CommitAttempts attempts)
     {
-        (attempts.IsDeciding, producer.IsInTransaction) = (false, true);
+        Invariant.Check(attempts.State == CommitState.Preparing && !producer.IsInTransaction);
+        producer.IsInTransaction = true;
         await node.Failpoints.BeforeCommitPhase(CommitPhase.Begin);
         if (await attempts.RetryAsync(Coordinator, () => BeginAsync(plan, producer)) is not ErrorCode.None and var refusal)
             throw attempts.Fail($"{Coordinator} rejected the transactional id {producer.TransactionalId} with {refusal}");
@@ -119,7 +126,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
             );
 
         await node.Failpoints.BeforeCommitPhase(CommitPhase.Decide);
-        attempts.IsDeciding = true;
+        attempts.BeginDecision();
         if (await attempts.RetryAsync(Coordinator, () => DecideAsync(producer)) is not ErrorCode.None and var error)
             throw attempts.Fail($"{Coordinator} rejected the commit with {error}, because it timed out or this node was fenced");
     }
@@ -194,6 +201,7 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
         {
             lock (_idle)
             {
+                Invariant.Check(_busyCount > 0);
                 _busyCount--;
                 if (!producer.IsInTransaction)
                     _idle.Push(producer);
