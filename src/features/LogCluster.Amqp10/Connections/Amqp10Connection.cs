@@ -56,7 +56,7 @@ internal sealed class Amqp10Connection : QueueConnection
         if (!_isOpened)
             Handshake.WriteRejection(Output, Login, Parameters.ClientProperties, reason);
         else
-            new OutgoingFrame(Output, Descriptor.Close).EndWith(reason);
+            new PerformativeWriter(Output).WriteClose(reason);
     }
 
     protected override long FlushChannels()
@@ -122,7 +122,7 @@ internal sealed class Amqp10Connection : QueueConnection
         switch (performative.Descriptor)
         {
             case Descriptor.Close:
-                _isOrderly |= !IsEnding && performative[0].IsNull;
+                _isOrderly |= !IsEnding && !Errors.IsReportedBy(performative);
                 OnClientClosed();
                 break;
             case var _ when IsEnding:

@@ -27,7 +27,7 @@ internal sealed class FrameReader(Amqp10Connection connection, Action<ClientFram
         if (isTransfer)
             await AssembleAsync(frame, Transfer.Read(performative), payload);
         else if (_incomplete.Count > 0 && performative.Descriptor is Descriptor.Detach or Descriptor.End)
-            Drop(channel, performative.Descriptor == Descriptor.Detach ? performative[0].Number : null);
+            Drop(channel, performative.Descriptor == Descriptor.Detach ? Detach.HandleOf(performative) : null);
         post(frame);
     }
 

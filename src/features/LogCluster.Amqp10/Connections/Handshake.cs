@@ -33,20 +33,21 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         if (clientProperties.Fields.ToList() is [{ Name: "connection_name" } name, var container] && name.Text == container.Text)
             return;
         WriteOpen(output, login, hasFailed: true);
-        new OutgoingFrame(output, Descriptor.Close).EndWith(reason);
+        new PerformativeWriter(output).WriteClose(reason);
     }
 
     /// <param name="hasFailed">Whether a close follows at once. Clients then report its error as the result of connecting.</param>
     public static void WriteOpen(WireWriter output, ClientLogin login, bool hasFailed)
     {
-        var open = new OutgoingFrame(output, Descriptor.Open);
         var properties = login.ServerProperties.Append(Field.Of("node", login.NodeName));
-        open.Fields.Text(login.NodeName).Null().Number(Amqp10Framing.FrameBytesMax);
-        open.Fields.Number(FormatCode.Unsigned16, ConnectionParameters.ChannelsMaxOffered).Number(IdleTimeoutMs).Null(count: 2);
-        open.Fields.Texts(FormatCode.Symbol32, "LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", "SHARED-SUBS", Open.SoleConnection)
-            .Null();
-        open.Fields.Annotations(hasFailed ? properties.Append(Field.Of("amqp:connection-establishment-failed", true)) : properties);
-        open.End();
+        new PerformativeWriter(output).WriteOpen(
+            containerId: login.NodeName,
+            frameBytesMax: Amqp10Framing.FrameBytesMax,
+            channelMax: ConnectionParameters.ChannelsMaxOffered,
+            idleTimeoutMs: IdleTimeoutMs,
+            offeredCapabilities: ["LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", "SHARED-SUBS", Open.SoleConnection],
+            properties: hasFailed ? properties.Append(Field.Of("amqp:connection-establishment-failed", true)) : properties
+        );
     }
 
     public async Task<QueueConnection?> ReadAsync(ReadOnlyMemory<byte> frame)
@@ -82,7 +83,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
             return;
         if (_mechanism is not null || !header.Span.SequenceEqual(Amqp10Framing.SaslHeader))
             throw new InvalidFrameException("The AMQP 1.0 client skipped SASL, or sent an unsupported protocol header.");
-        await SendAsync(Descriptor.SaslMechanisms, fields => fields.Texts(FormatCode.Symbol32, login.Mechanisms));
+        await SendAsync(writer => writer.WriteSaslMechanisms(login.Mechanisms));
     }
 
     private async Task AuthenticateAsync(TypedValue performative)
@@ -96,7 +97,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         if (response.IsEmpty && (_expected, _mechanism) is (Descriptor.SaslInit, "PLAIN"))
         {
             _expected = Descriptor.SaslResponse;
-            await SendAsync(Descriptor.SaslChallenge, challenge => challenge.Binary([]));
+            await SendAsync(writer => writer.WriteSaslChallenge([]));
             return;
         }
 
@@ -106,7 +107,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
             LoginOutcome.Withheld => TemporaryFailure,
             _ => WrongCredentials,
         };
-        await SendAsync(Descriptor.SaslOutcome, outcome => outcome.Number(FormatCode.Unsigned8, code));
+        await SendAsync(writer => writer.WriteSaslOutcome(code));
         _expected = code == Ok ? Descriptor.None : throw new IOException("Authentication failed.");
     }
 
@@ -130,11 +131,5 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         return new(login, parameters);
     }
 
-    private Task SendAsync(Descriptor performative, Action<ValueWriter> writeFields) =>
-        login.SendAsync(output =>
-        {
-            var frame = new OutgoingFrame(output, performative);
-            writeFields(frame.Fields);
-            frame.End();
-        });
+    private Task SendAsync(Action<PerformativeWriter> write) => login.SendAsync(output => write(new(output)));
 }

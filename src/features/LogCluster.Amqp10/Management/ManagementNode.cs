@@ -31,9 +31,9 @@ internal sealed class ManagementNode(QueueConnection connection)
         {
             writer
                 .List(Descriptor.Properties)
-                .Null(count: 3)
+                .Omit("message-id", "user-id", "to")
                 .Text($"{response.Status}")
-                .Null()
+                .Omit("reply-to")
                 .Value(request[PropertyField.MessageId])
                 .End();
             writer.Describe(Descriptor.ApplicationProperties).Table([Field.Of("http:response", "1.1")]);

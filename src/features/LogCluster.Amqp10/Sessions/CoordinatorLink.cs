@@ -68,9 +68,8 @@ internal sealed class CoordinatorLink(Session session, Attach attach) : Incoming
             throw Errors.Unsupported(Distributed);
         var id = Session.Transactions.Add(Connection.BeginTransaction());
         _declared.Add(id);
-        var disposition = Session.Frame(Descriptor.Disposition);
-        disposition.Fields.Flag(true).Number(deliveryId).Null().Flag(true).List(Descriptor.Declared).TransactionId(id).End();
-        disposition.End();
+        var outcome = new Outcome(Descriptor.Declared, TransactionId: id);
+        Session.Writer.WriteDisposition(Role.Receiver, first: deliveryId, last: null, settled: true, outcome);
     }
 
     private async Task DischargeAsync(long id, bool fails)

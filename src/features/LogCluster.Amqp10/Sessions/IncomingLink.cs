@@ -1,4 +1,5 @@
 using LogCluster.Amqp10.Wire;
+using LogCluster.Core;
 using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp10.Sessions;
@@ -28,6 +29,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
     {
         if (!IsClosing && FaultOf(delivery) is { } fault)
             Fail(fault);
+        Invariant.Check(Credit > 0 || IsClosing);
         (DeliveryCount, Credit) = (DeliveryCount + 1, Credit - Math.Min(Credit, 1));
         Touch();
         if (IsClosing || delivery.Transfer.IsAborted)
@@ -52,7 +54,7 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
         var grants = addedCredit >= Math.Max(1, window / 4);
         Credit += grants ? (uint)addedCredit : 0;
         if (grants || _mustEcho)
-            WriteFlow();
+            WriteFlow(drains: false);
         _mustEcho = false;
     }
 
@@ -63,17 +65,16 @@ internal abstract class IncomingLink(Session session, Attach attach) : Link(sess
     protected virtual bool EndsLink(AmqpException error) => false;
 
     /// <summary>Completes when the deliveries that preceded the close have been processed.</summary>
-    protected override Task CloseAsync() => _processing;
+    protected override async Task CloseAsync()
+    {
+        await _processing;
+        Invariant.Check(_waiting.Count == 0);
+    }
 
     /// <summary>Settles a range of deliveries.</summary>
     /// <param name="error">The reason for a rejection.</param>
-    protected void WriteOutcome(uint first, uint last, Descriptor outcome, AmqpException? error = null)
-    {
-        var disposition = Session.Frame(Descriptor.Disposition);
-        var state = disposition.Fields.Flag(true).Number(first).Number(last).Flag(true).List(outcome);
-        (error is null ? state : state.Error(error)).End();
-        disposition.End();
-    }
+    protected void WriteOutcome(uint first, uint last, Descriptor outcome, AmqpException? error = null) =>
+        Session.Writer.WriteDisposition(Role.Receiver, first, last, settled: true, state: new(outcome, error));
 
     private AmqpException? FaultOf(IncomingDelivery delivery) =>
         delivery switch

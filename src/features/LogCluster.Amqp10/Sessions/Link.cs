@@ -103,6 +103,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
     public void OnDetach(Detach detach)
     {
+        Invariant.Check(!IsDetachedByClient);
         _clientDetach = detach;
         Close(isOrderly: !detach.HasError);
     }
@@ -128,11 +129,10 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
     protected virtual void WriteOwnTerminus(ValueWriter fields) => Node.WriteTo(fields, Address);
 
-    protected void WriteFlow(bool drains = false)
+    protected virtual void WriteFlow(bool drains)
     {
-        var flow = session.BeginFlow();
-        flow.Fields.Number(Handle).Number(DeliveryCount).Number(Credit).Null().Flag(drains);
-        flow.End();
+        Invariant.Check(IsAttached);
+        session.WriteFlow(new(Handle, DeliveryCount, Credit, drains));
     }
 
     private async Task RunAsync()
@@ -149,9 +149,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
         if (session.IsEnding && _clientDetach is null && Failure is null)
             return;
-        var detach = session.Frame(Descriptor.Detach);
-        detach.Fields.Number(Handle).Flag(_clientDetach?.Closes ?? true);
-        detach.EndWith(Failure);
+        session.Writer.WriteDetach(Handle, closed: _clientDetach?.Closes ?? true, Failure);
     }
 
     private async Task AttachAsync()
@@ -168,17 +166,18 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
             Fail(e);
         }
 
-        var response = session.Frame(Descriptor.Attach);
-        var fields = response.Fields.Text(attach.Name).Number(Handle).Flag(!attach.IsReceiver);
-        fields
-            .Number(FormatCode.Unsigned8, attach.IsPreSettled ? 1 : attach.SenderSettleMode)
-            .Number(FormatCode.Unsigned8, attach.IsReceiver ? attach.ReceiverSettleMode : 0);
-        WriteTerminus(fields, attach.Source, isOwn: attach.IsReceiver);
-        WriteTerminus(fields, attach.Target, isOwn: !attach.IsReceiver);
-        fields.Null(count: 2).Number(0).Number(FormatCode.Unsigned64, attach.IsReceiver ? null : IncomingDelivery.BytesMax);
-        if (Address == Addresses.Management)
-            fields.Null(count: 2).Annotations([Field.Of("paired", true)]);
-        response.End();
+        session.Writer.WriteAttach(
+            attach.Name,
+            Handle,
+            role: attach.IsReceiver ? Role.Sender : Role.Receiver,
+            senderSettleMode: attach.IsPreSettled ? Attach.SenderSettles : attach.SenderSettleMode,
+            receiverSettleMode: attach.IsReceiver ? attach.ReceiverSettleMode : Attach.ReceiverSettlesFirst,
+            writeSource: fields => WriteTerminus(fields, attach.Source, isOwn: attach.IsReceiver),
+            writeTarget: fields => WriteTerminus(fields, attach.Target, isOwn: !attach.IsReceiver),
+            initialDeliveryCount: 0,
+            messageBytesMax: attach.IsReceiver ? null : IncomingDelivery.BytesMax,
+            properties: Address == Addresses.Management ? [Field.Of("paired", true)] : []
+        );
         Touch();
     }
 
@@ -207,6 +206,7 @@ internal abstract class Link(Session session, Attach attach) : ILinkOwner
 
     private void OnClosed()
     {
+        Invariant.Check(!IsClosed);
         IsClosed = true;
         session.OnClosed(this);
     }

@@ -1,3 +1,5 @@
+using LogCluster.Core;
+
 namespace LogCluster.Amqp10.Sessions;
 
 /// <summary>Allocates channel numbers or link handles. It reuses released ones, so they stay within the client's limit.</summary>
@@ -8,5 +10,9 @@ internal sealed class NumberPool
 
     public ushort Take() => _released.TryPop(out var number) ? number : _next++;
 
-    public void Release(ushort number) => _released.Push(number);
+    public void Release(ushort number)
+    {
+        Invariant.Check(number < _next && _released.Count < _next);
+        _released.Push(number);
+    }
 }

@@ -1,4 +1,5 @@
 using LogCluster.Amqp10.Wire;
+using LogCluster.Core;
 
 namespace LogCluster.Amqp10.Sessions;
 
@@ -48,9 +49,16 @@ internal abstract class OutgoingLink(Session session, Attach attach) : Link(sess
     /// <summary>Completes when all available messages have been sent, as far as the credit allows.</summary>
     protected virtual Task DrainAsync() => Task.CompletedTask;
 
+    protected override void WriteFlow(bool drains)
+    {
+        Invariant.Check(WithheldCount == 0 && (!drains || Credit == 0));
+        base.WriteFlow(drains);
+    }
+
     protected override Task CloseAsync()
     {
         Session.Transfers.Drop(this);
+        Invariant.Check(WithheldCount == 0);
         return Task.CompletedTask;
     }
 

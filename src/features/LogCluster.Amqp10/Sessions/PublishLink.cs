@@ -1,4 +1,5 @@
 using LogCluster.Amqp10.Wire;
+using LogCluster.Core;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Protocols;
 
@@ -31,6 +32,7 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
     /// <summary>Settles the oldest deliveries, with one disposition for each run of consecutive ids with the same outcome.</summary>
     public void OnConfirmed(int count, AmqpException? refusal)
     {
+        Invariant.Check(count <= _unconfirmed.Count);
         while (count-- > 0)
         {
             if (_unconfirmed.Dequeue() is not ({ IsSettled: false, DeliveryId: { } first }, var isRouted))
@@ -89,10 +91,7 @@ internal sealed class PublishLink : IncomingLink, IPublisherOwner
     {
         if (transfer is not { IsSettled: false, DeliveryId: { } id, TransactionId: { } transactionId })
             return;
-        var disposition = Session.Frame(Descriptor.Disposition);
-        var state = disposition.Fields.Flag(true).Number(id).Null().Flag(true).List(Descriptor.TransactionalState);
-        state.TransactionId(transactionId).List(outcome).End().End();
-        disposition.End();
+        Session.Writer.WriteDisposition(Role.Receiver, first: id, last: null, settled: true, new(outcome, TransactionId: transactionId));
     }
 
     private static LinkAddress AddressOf(MessageSections message)

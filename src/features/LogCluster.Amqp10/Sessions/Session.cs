@@ -1,4 +1,5 @@
 using LogCluster.Amqp10.Wire;
+using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Protocols;
@@ -14,6 +15,7 @@ namespace LogCluster.Amqp10.Sessions;
 internal sealed class Session(QueueConnection connection, ushort channel, Begin begin, Action<Session> touch)
 {
     private const uint IncomingWindow = 1 << 14;
+    private const uint OutgoingWindow = int.MaxValue;
     private const int LinksMax = 1 << 14;
 
     /// <summary>The bytes of an attach frame that count as one more object, including the strings decoded from them.</summary>
@@ -40,6 +42,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
 
     public ushort Channel => channel;
 
+    public PerformativeWriter Writer => new(connection.Output, channel);
+
     /// <summary>Completes when the user's channel limit admits the session, or fails with the reason.</summary>
     public Task Admitted { get; } = connection.AdmitChannelAsync();
 
@@ -63,14 +67,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
 
     public async Task StartAsync(ushort remoteChannel)
     {
-        var response = Frame(Descriptor.Begin);
-        response
-            .Fields.Number(FormatCode.Unsigned16, remoteChannel)
-            .Number(0)
-            .Number(IncomingWindow)
-            .Number(int.MaxValue)
-            .Number(LinksMax - 1);
-        response.End();
+        Writer.WriteBegin(remoteChannel, nextOutgoingId: 0, IncomingWindow, OutgoingWindow, handleMax: LinksMax - 1);
         try
         {
             await Admitted;
@@ -90,7 +87,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         {
             _hasClientEnded |= performative.Descriptor == Descriptor.End;
             if (_hasClientEnded)
-                End(isOrderly: performative[0].IsNull);
+                End(isOrderly: !Errors.IsReportedBy(performative));
             else if (!IsEnding)
                 Dispatch(performative);
         }
@@ -114,7 +111,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         }
 
         if (++_receivedSinceFlow >= IncomingWindow / 2)
-            BeginFlow().End();
+            WriteFlow(link: null);
         if (delivery is not null)
             link.Receive(delivery);
     }
@@ -173,15 +170,11 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         touch(this);
     }
 
-    public OutgoingFrame Frame(Descriptor performative) => new(connection.Output, performative, channel);
-
-    /// <summary>Begins a flow with the session's fields.</summary>
-    public OutgoingFrame BeginFlow()
+    /// <summary>Writes a flow, which reopens the incoming window.</summary>
+    public void WriteFlow(LinkFlow? link)
     {
-        var flow = Frame(Descriptor.Flow);
-        flow.Fields.Number(_nextIncomingId).Number(IncomingWindow).Number(Transfers.NextTransferId).Number(int.MaxValue);
+        Writer.WriteFlow(_nextIncomingId, IncomingWindow, nextOutgoingId: Transfers.NextTransferId, OutgoingWindow, link);
         _receivedSinceFlow = 0;
-        return flow;
     }
 
     public SurveyResult.ChannelFacts Describe() =>
@@ -206,7 +199,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
             case Descriptor.Attach:
                 OnAttach(Attach.Read(performative));
                 break;
-            case Descriptor.Flow when !performative[10]["txn-id"].IsNull:
+            case Descriptor.Flow when !Flow.PropertiesOf(performative)["txn-id"].IsNull:
                 throw Errors.Unsupported("transactional acquisition; settle the deliveries in the transaction instead");
             case Descriptor.Flow:
                 OnFlow(Flow.Read(performative));
@@ -255,7 +248,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         }
         else if (flow.Echoes)
         {
-            BeginFlow().End();
+            WriteFlow(link: null);
         }
     }
 
@@ -266,7 +259,7 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
             return;
         var state = disposition.State;
         var transaction = TransactionIds.OfState(state) is { } id ? Transactions.Find(id) ?? throw TransactionIds.Unknown() : null;
-        disposition = transaction is null ? disposition : disposition with { State = state[1] };
+        disposition = transaction is null ? disposition : disposition with { State = TransactionIds.OutcomeOf(state) };
         if (disposition.State.Descriptor > Descriptor.Modified)
             throw Errors.InvalidField("a disposition has an invalid delivery state");
         var isFinal = disposition.IsSettled || UnsettledTransfers.IsOutcome(disposition.State);
@@ -275,13 +268,8 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
         var hasSettled = Unsettled.Settle(disposition, transaction);
         if (!hasSettled || disposition.IsSettled)
             return;
-        var response = Frame(Descriptor.Disposition);
-        var fields = response.Fields.Flag(false).Number(disposition.First).Number(disposition.Last).Flag(true);
-        if (transaction is null)
-            fields.List(state.Descriptor).End();
-        else
-            fields.List(state.Descriptor).Value(state[0]).List(disposition.State.Descriptor).End().End();
-        response.End();
+        var outcome = new Outcome(disposition.State.Descriptor, TransactionId: TransactionIds.OfState(state));
+        Writer.WriteDisposition(Role.Sender, disposition.First, disposition.Last, settled: true, outcome);
     }
 
     private void Fail(AmqpException reason)
@@ -295,10 +283,11 @@ internal sealed class Session(QueueConnection connection, ushort channel, Begin 
 
     private void Finish()
     {
+        Invariant.Check(!_hasSentEnd && _links.Count == 0 && _byHandle.Count == 0);
         _hasSentEnd = true;
         if (Admitted.IsCompletedSuccessfully)
             connection.ReleaseChannel();
         if (_hasClientEnded || _failure is not null)
-            Frame(Descriptor.End).EndWith(_failure);
+            Writer.WriteEnd(_failure);
     }
 }

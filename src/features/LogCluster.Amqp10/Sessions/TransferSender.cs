@@ -1,7 +1,6 @@
-using System.Buffers.Binary;
 using LogCluster.Amqp10.Wire;
+using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp10.Sessions;
 
@@ -30,6 +29,8 @@ internal sealed class TransferSender(Session session, uint initialWindow)
     /// <param name="payload">Valid only during the call.</param>
     public void Send(OutgoingLink link, ulong? tag, Payload payload)
     {
+        // Otherwise this delivery would overtake the withheld ones.
+        Invariant.Check(_withheld.Count == 0 || IsBlocked);
         var delivery = new Delivery(link, tag, payload);
         if (TryWrite(ref delivery))
             return;
@@ -61,6 +62,7 @@ internal sealed class TransferSender(Session session, uint initialWindow)
 
     private void Remove(LinkedListNode<(Delivery Delivery, int Bytes)> node)
     {
+        Invariant.Check(WithheldBytes >= node.Value.Bytes && node.Value.Delivery.Link.WithheldCount > 0);
         _withheld.Remove(node);
         WithheldBytes -= node.Value.Bytes;
         node.Value.Delivery.Link.WithheldCount--;
@@ -70,18 +72,19 @@ internal sealed class TransferSender(Session session, uint initialWindow)
     /// <summary>Writes frames while the window is open. Returns whether the delivery is complete.</summary>
     private bool TryWrite(ref Delivery delivery)
     {
-        Span<byte> tagBytes = stackalloc byte[sizeof(uint)];
         for (; delivery.Rest.Length > 0 && _window > 0; _window--, NextTransferId++)
         {
             if (delivery is { Id: null, Tag: { } tag })
                 delivery.Link.OnSent(_nextDeliveryId, tag);
             var id = delivery.Id ??= _nextDeliveryId++;
             var length = Math.Min(delivery.Rest.Length, session.Connection.Parameters.FrameBytesMax - OverheadBytes);
-            BinaryPrimitives.WriteUInt32BigEndian(tagBytes, id);
-            var transfer = session.Frame(Descriptor.Transfer);
-            transfer.Fields.Number(delivery.Link.Handle).Number(id).Binary(tagBytes).Number(0);
-            transfer.Fields.Flag(delivery.Tag is null).Flag(length < delivery.Rest.Length);
-            transfer.End(length);
+            session.Writer.WriteTransfer(
+                delivery.Link.Handle,
+                id,
+                settled: delivery.Tag is null,
+                more: length < delivery.Rest.Length,
+                length
+            );
             delivery.Rest = delivery.Rest.WriteTo(session.Connection.Output, length);
         }
 

@@ -29,6 +29,9 @@ internal static class Errors
     /// <summary>Returns whether an error is the node's fault. It then closes the connection, because clients restore no links.</summary>
     public static bool IsOfNode(this AmqpException error) => error.Code is ReplyCode.InternalError or ReplyCode.ConnectionForced;
 
+    /// <summary>Returns whether an end or a close reports an error.</summary>
+    public static bool IsReportedBy(TypedValue performative) => !performative[0].IsNull;
+
     /// <summary>Writes an error, or null.</summary>
     public static ValueWriter Error(this ValueWriter writer, AmqpException? error)
     {

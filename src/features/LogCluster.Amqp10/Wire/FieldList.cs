@@ -14,9 +14,10 @@ internal struct FieldList(TypedValue composite)
         return _items.Next();
     }
 
-    public void Skip(int count)
+    /// <summary>Skips these fields. Their names from the specification only document the call.</summary>
+    public void Skip(params ReadOnlySpan<string> fields)
     {
-        for (var i = 0; i < count; i++)
+        for (var i = 0; i < fields.Length; i++)
             Value();
     }
 

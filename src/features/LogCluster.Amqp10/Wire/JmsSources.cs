@@ -53,7 +53,7 @@ internal static class JmsSources
                         .Text(subscription.Topic)
                         .Number(UnsettledState)
                         .Symbol("never")
-                        .Null(count: 3)
+                        .Omit("timeout", "dynamic", "dynamic-node-properties")
                         .Symbol("copy")
                         .Map();
                     if (subscription.Selector.Length > 0)
@@ -64,7 +64,7 @@ internal static class JmsSources
                         !subscription.IsShared ? []
                         : subscription.ClientId.Length > 0 ? ["shared"]
                         : ["shared", "global"];
-                    writer.End().Null(count: 2).Texts(FormatCode.Symbol32, ["topic", .. sharing]).End();
+                    writer.End().Omit("default-outcome", "outcomes").Texts(FormatCode.Symbol32, ["topic", .. sharing]).End();
                 })
             )
         );

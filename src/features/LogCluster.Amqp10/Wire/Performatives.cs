@@ -19,9 +19,9 @@ internal sealed record Open(
     {
         var fields = new FieldList(performative);
         var (container, host, frameBytesMax) = (fields.Text(), fields.OptionalText(), fields.OptionalNumber());
-        fields.Skip(1);
+        fields.Skip("channel-max");
         var idleTimeoutMs = fields.OptionalNumber();
-        fields.Skip(3);
+        fields.Skip("outgoing-locales", "incoming-locales", "offered-capabilities");
         return new(container, host, frameBytesMax ?? uint.MaxValue, idleTimeoutMs ?? 0, fields.Value(), fields.Value());
     }
 }
@@ -48,6 +48,12 @@ internal sealed record Attach(
     Terminus Target
 )
 {
+    /// <summary>The sender settle mode "settled" (section 2.8.2).</summary>
+    public const uint SenderSettles = 1;
+
+    /// <summary>The receiver settle mode "first" (section 2.8.3).</summary>
+    public const uint ReceiverSettlesFirst = 0;
+
     public uint InitialDeliveryCount { get; private init; }
 
     /// <summary>The largest message that the client accepts.</summary>
@@ -62,7 +68,7 @@ internal sealed record Attach(
     public int SizeBytes { get; private init; }
 
     /// <summary>Whether the sender settles each delivery as it sends it.</summary>
-    public bool IsPreSettled => SenderSettleMode == 1 || Browses;
+    public bool IsPreSettled => SenderSettleMode == SenderSettles || Browses;
 
     /// <summary>Whether the client asks for copies of a queue's messages, which need no settlement.</summary>
     public bool Browses => IsReceiver && Source is { Copies: true, IsTopic: false };
@@ -88,7 +94,7 @@ internal sealed record Attach(
             fields.OptionalNumber(),
             fields.Value().Number
         );
-        fields.Skip(1);
+        fields.Skip("offered-capabilities");
         return attach with
         {
             Resumes = !unsettled.Items.IsAtEnd,
@@ -144,13 +150,15 @@ internal readonly record struct Flow(
     bool Echoes
 )
 {
+    public static TypedValue PropertiesOf(TypedValue performative) => performative[10];
+
     public static Flow Read(TypedValue performative)
     {
         var fields = new FieldList(performative);
         var (nextIncomingId, window) = (fields.OptionalNumber(), fields.Number());
-        fields.Skip(2);
+        fields.Skip("next-outgoing-id", "outgoing-window");
         var (handle, deliveryCount, credit) = (fields.OptionalNumber(), fields.OptionalNumber(), fields.OptionalNumber());
-        fields.Skip(1);
+        fields.Skip("available");
         return new(nextIncomingId, window, handle, deliveryCount, credit, fields.Flag(), fields.Flag());
     }
 }
@@ -203,6 +211,9 @@ internal readonly record struct Disposition(bool IsReceiver, uint First, uint La
 /// <summary>A detach (section 2.7.7).</summary>
 internal readonly record struct Detach(uint Handle, bool Closes, bool HasError)
 {
+    /// <summary>Returns the handle without validating the performative.</summary>
+    public static long? HandleOf(TypedValue performative) => performative[0].Number;
+
     public static Detach Read(TypedValue performative)
     {
         var fields = new FieldList(performative);

@@ -13,6 +13,9 @@ internal static class TransactionIds
     /// <summary>Returns the transaction of a delivery state, or null if the state is not transactional.</summary>
     public static long? OfState(TypedValue state) => state.Descriptor == Descriptor.TransactionalState ? Read(state[0]) : null;
 
+    /// <summary>Returns the provisional outcome in a transactional state.</summary>
+    public static TypedValue OutcomeOf(TypedValue state) => state[1];
+
     public static ValueWriter TransactionId(this ValueWriter writer, long id)
     {
         Span<byte> bytes = stackalloc byte[sizeof(long)];

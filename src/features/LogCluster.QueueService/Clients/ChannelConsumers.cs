@@ -343,6 +343,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>Delivers a message with the next delivery tag.</summary>
     public void Deliver(string consumerTag, DeliveryHistory history, AmqpMessage message)
     {
+        Invariant.Check(_credit is null or > 0);
         _credit--;
         channel.Deliver(consumerTag, ++_lastTag, history, message);
     }

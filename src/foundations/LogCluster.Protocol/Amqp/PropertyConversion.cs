@@ -105,13 +105,13 @@ internal static class PropertyConversion
         WriteId(writer.List(Descriptor.Properties), find("message_id"));
         writer
             .Value(find("user_id") is { IsTextOrBytes: true } user ? user with { Type = 'x' } : default)
-            .Null(count: 2)
+            .Omit("to", "subject")
             .Text(find("reply_to").Text is { } queue ? QueueAddressPrefix + Uri.EscapeDataString(queue) : null);
         WriteId(writer, find("correlation_id"));
         writer
             .Symbol(find("content_type").Text)
             .Symbol(find("content_encoding").Text)
-            .Null()
+            .Omit("absolute-expiry-time")
             .Value(find("timestamp"))
             .Text(find("app_id").Text)
             .End();

@@ -65,6 +65,9 @@ public sealed class ValueWriter(WireWriter buffer)
         return this;
     }
 
+    /// <summary>Writes null for each of these fields. Their names from the specification only document the call.</summary>
+    public ValueWriter Omit(params ReadOnlySpan<string> fields) => Null(fields.Length);
+
     public ValueWriter Flag(bool flag) => Code(flag ? FormatCode.True : FormatCode.False);
 
     /// <summary>Writes a uint, the type of most protocol fields.</summary>
