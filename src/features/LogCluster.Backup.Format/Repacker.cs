@@ -13,17 +13,12 @@ namespace LogCluster.Backup.Format;
 /// <param name="throttle">Waits before the given number of bytes is rewritten, or throws to stop the run.</param>
 public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId round, MemoryBudget budget, Func<long, Task> throttle)
 {
-    /// <summary>Packs above an eighth of the maximum are efficient to read, and rewriting them would store their bytes twice.</summary>
-    private const int SmallFraction = 8;
-
     /// <summary>The number of full indexes whose extents are in memory together, which is about 6 MB.</summary>
     private const int IndexesPerChunk = 4;
 
+    private readonly RepackPlanner _planner = new(topic);
     private readonly ExtentReader _reader = new(archive, topic.Id, budget);
     private readonly List<IndexObject> _indexes = [];
-
-    /// <summary>Obsolete bytes may contain values that compaction has erased, so none may stay.</summary>
-    private readonly bool _mustErase = topic.Partitions.Exists(saved => saved is { CompactedOffset: > 0, Generation: > 0 });
 
     private List<Extent> _recent = [];
     private int _objectCount;
@@ -46,7 +41,10 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
                 indexes.Add(index);
             if (index is not null && extents.Count < IndexesPerChunk * ExtentIndex.MergedCountMax)
                 continue;
-            var repacked = await RepackAsync(extents);
+            var plan = _planner.Plan(extents, PackBytesMax);
+            // The plan preserves every live offset: it contains each extent once, in the same order.
+            Invariant.Check(plan.SelectMany(step => step.Extents).SequenceEqual(extents, ReferenceEqualityComparer.Instance));
+            var repacked = await ExecuteAsync(plan);
             var isSparse =
                 indexes.Count > IndexesPerChunk * IndexesPerChunk || indexes.Sum(one => (long)one.ExtentCount) > 2L * extents.Count;
             if (isSparse || !repacked.SequenceEqual(extents, ReferenceEqualityComparer.Instance))
@@ -82,63 +80,14 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
             || extent.FromOffset >= saved.CopiedOffset;
     }
 
-    private static IEnumerable<List<Extent>> SplitByPack(List<Extent> extents)
+    /// <summary>Executes a plan, and returns the extents that replace its sources.</summary>
+    private async Task<List<Extent>> ExecuteAsync(List<RepackStep> plan)
     {
-        for (var (start, end) = (0, 1); end <= extents.Count; end++)
-        {
-            if (end < extents.Count && extents[end].Pack == extents[start].Pack)
-                continue;
-            yield return extents[start..end];
-            start = end;
-        }
-    }
-
-    /// <summary>Merges only neighbouring packs, which preserves the offset order of each partition.</summary>
-    private async Task<List<Extent>> RepackAsync(List<Extent> extents)
-    {
-        var (result, run, runBytes) = (new List<Extent>(), new Queue<Pack>(), 0);
-        foreach (var pack in SplitByPack(extents).Select(Measure))
-        {
-            var stays = !pack.IsWasteful && pack.UsedBytes >= PackBytesMax / SmallFraction;
-            if (stays || runBytes + pack.UsedBytes > PackBytesMax)
-                await EndRunAsync();
-            run.Enqueue(pack);
-            runBytes += pack.UsedBytes;
-            if (stays)
-                await EndRunAsync();
-        }
-
-        await EndRunAsync();
+        var result = new List<Extent>();
+        foreach (var step in plan)
+            result.AddRange(step.Action == RepackAction.Merge ? await MergeAsync(step.Extents, step.UsedBytes) : step.Extents);
         return result;
-
-        async Task EndRunAsync()
-        {
-            // A pack is rewritten only if it grows by half, so each byte is rewritten a logarithmic number of times.
-            while (
-                run.TryPeek(out var first) && !first.IsWasteful && (run.Count == 1 || first.UsedBytes > 2 * (runBytes - first.UsedBytes))
-            )
-            {
-                result.AddRange(run.Dequeue().Extents);
-                runBytes -= first.UsedBytes;
-            }
-
-            if (run.Count > 0)
-                result.AddRange(await MergeAsync([.. run.SelectMany(pack => pack.Extents)], runBytes));
-            (run, runBytes) = ([], 0);
-        }
     }
-
-    private Pack Measure(List<Extent> extents)
-    {
-        var (usedBytes, sizeBytes) = (extents.Sum(extent => extent.LengthBytes), extents[0].PackBytes);
-        var liveBytes = extents.Sum(extent =>
-            (double)extent.LengthBytes * (extent.EndOffset - StartOf(extent)) / (extent.EndOffset - extent.FromOffset)
-        );
-        var isMostlyObsolete = 2 * liveBytes < Math.Max(sizeBytes, ExtentReader.EndOf(extents[^1]));
-        return new(extents, usedBytes, usedBytes > 0 && (isMostlyObsolete || (_mustErase && usedBytes != sizeBytes)));
-    }
-
-    private long StartOf(Extent extent) => Math.Max(extent.FromOffset, topic.Partitions[extent.Partition].StartOffset);
 
     private async Task<List<Extent>> MergeAsync(List<Extent> sources, int sizeBytes)
     {
@@ -146,7 +95,7 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
         var (merged, name, position) = (new SortedDictionary<int, Extent>(), NextName("pack"), 0);
         foreach (var own in sources.GroupBy(extent => extent.Partition).OrderBy(own => own.Key))
         {
-            var (generation, offset) = (own.First().Generation, StartOf(own.First()));
+            var (generation, offset) = (own.First().Generation, _planner.StartOf(own.First()));
             merged[own.Key] = new()
             {
                 Partition = own.Key,
@@ -170,6 +119,7 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
 
             if (Damaged.Overlaps(merged.Keys))
                 return sources;
+            Invariant.Check(sources.TrueForAll(source => Covers(merged[source.Partition], source)));
             if (Seal([.. merged.Values], buffer.Span) is > 0 and var length)
                 await archive.WritePackAsync(topic.Id, name, buffer.Memory[..length]);
         }
@@ -184,10 +134,13 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
         return [.. merged.Values];
     }
 
+    private bool Covers(Extent merged, Extent source) =>
+        merged.FromOffset <= _planner.StartOf(source) && source.EndOffset <= merged.EndOffset;
+
     /// <summary>Appends the batches from the log start offset on. Returns false for damage or a gap, which merging would hide.</summary>
     private bool TryAppend(LoadedExtent source, Extent target, Span<byte> pack)
     {
-        if (source.Damage is not null || StartOf(source.Extent) != target.EndOffset)
+        if (source.Damage is not null || _planner.StartOf(source.Extent) != target.EndOffset)
             return false;
         var batches = source.Batches.Span;
         while (RecordBatchView.TryRead(batches, out var batch) == BatchReadStatus.Complete && batch.LastOffset < target.EndOffset)
@@ -216,7 +169,7 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
     private async Task WriteIndexesAsync(List<Extent> extents)
     {
         var page = new List<Extent>();
-        foreach (var pack in SplitByPack(extents))
+        foreach (var pack in RepackPlanner.SplitByPack(extents))
         {
             page.AddRange(pack);
             if (page.Count < ExtentIndex.MergedCountMax && !ReferenceEquals(pack[^1], extents[^1]))
@@ -228,6 +181,4 @@ public sealed class Repacker(BackupArchive archive, SavedTopic topic, RoundId ro
     }
 
     private string NextName(string ending) => $"{round}-{++_objectCount}.{ending}";
-
-    private sealed record Pack(List<Extent> Extents, int UsedBytes, bool IsWasteful);
 }

@@ -98,7 +98,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
             Invariant.Check(ReferenceEquals(epoch.Newest, point) && !epoch.HasEnded);
             await _writer.MarkInitializedAsync(epoch.Address, epoch.Archive);
             await ReleaseAsync(point.Topics);
-            Maintenance.StartIfDue(epoch, isStalled: false);
+            Maintenance.StartIfDue(epoch, RoundOutcome.Completed);
             return (point.CompleteMs == point.TimeMs, point.Topics.Find(topic => topic.Problem.Length > 0)?.Problem ?? "");
         }
         catch (Exception e) when (BackupContext.IsExpected(e))
@@ -132,7 +132,7 @@ internal sealed class BackupCoordinator(BackupContext node, StepSender steps, Fu
         catch (IOException) when (epoch.IsCurrent())
         {
             // A full repository accepts restore points again only after garbage collection.
-            Maintenance.StartIfDue(epoch, isStalled: true);
+            Maintenance.StartIfDue(epoch, RoundOutcome.Stalled);
             throw;
         }
 

@@ -27,8 +27,10 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     /// <summary>The topics that have left the backup during this pass. If one returns, its generations restart from zero.</summary>
     private readonly HashSet<Uuid> _removed = [];
 
-    private (long StartMs, long RetentionMs, string Place) _last;
-    private (RoundId Round, long SinceMs)? _stall;
+    private PassStart _last;
+    private WriteState _writes = new WriteState.Succeeding();
+
+    /// <summary>The round of the last repack, until a restore point has adopted its results.</summary>
     private RoundId? _repackRound;
     private int _adoptedCount;
     private volatile bool _isHealing;
@@ -94,7 +96,8 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
             _repackRound = null;
         var topics = point.Topics.ToDictionary(topic => topic.Id);
         _removed.UnionWith(previous.Topics.Select(topic => topic.Id).Except(topics.Keys));
-        (_isHealing, _stall) = (IsDamaged && point.CompleteMs != point.TimeMs, null);
+        _isHealing = IsDamaged && point.CompleteMs != point.TimeMs;
+        _writes = new WriteState.Succeeding();
         foreach (
             var key in _damaged.Keys.Where(key =>
                 topics.GetValueOrDefault(key.TopicId)?.Partitions.ElementAtOrDefault(key.Partition)?.Generation != key.Generation
@@ -114,42 +117,54 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     }
 
     /// <summary>Starts a pass if one is due.</summary>
-    /// <param name="isStalled">The round could not write to the repository. The pass then only frees space.</param>
-    public void StartIfDue(BackupEpoch epoch, bool isStalled)
+    public void StartIfDue(BackupEpoch epoch, RoundOutcome outcome)
     {
-        var (monotonicMs, retentionMs, place) = (node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
-        var intervalMs = Math.Min(retentionMs / PassesPerRetention, isStalled || _problem.Length > 0 ? RetryMs : IntervalMsMax);
-        var isDue = monotonicMs - _last.StartMs >= intervalMs || (retentionMs, place) != (_last.RetentionMs, _last.Place);
-        if (!isDue || !Running.IsCompleted || (!isStalled && !_repacked.IsEmpty) || epoch.Stored is not { } newest)
+        var now = new PassStart(node.Time.MonotonicMs(), node.Config.BackupRetentionMs, epoch.Address + epoch.Archive.Id);
+        if (!IsDue(now, outcome) || epoch.Stored is not { } newest)
             return;
-        _last = (monotonicMs, retentionMs, place);
+        var pass = Plan(outcome, now.StartMs);
+        _last = now;
         _repacked.Clear();
         _removed.Clear();
-        // A failed write may still take effect, and reference the last repack. Once it cannot, the packs of failed rounds are garbage too.
-        var settled = isStalled && monotonicMs - _stall?.SinceMs >= RetryMs ? _stall!.Value.Round : null;
-        if (isStalled && (_stall is null || settled is not null))
-            _stall = (epoch.NextRound(), monotonicMs);
-        var repackRound = isStalled ? null : _repackRound = epoch.NextRound();
-        var limit = isStalled ? _repackRound : null;
-        var retention = new PointRetention(newest, epoch.SteadyMs, retentionMs, node.Failpoints.DayMs);
-        Running = node.Runtime.Loops.RunAsync("backup maintenance", async () =>
+        if (pass is Pass.Full)
+            _repackRound = epoch.NextRound();
+        else if (pass is Pass.DiscardFailedRounds || _writes is WriteState.Succeeding)
+            _writes = new WriteState.Stalled(epoch.NextRound(), now.StartMs);
+        var (retention, repackRound) = (new PointRetention(newest, epoch.SteadyMs, now.RetentionMs, node.Failpoints.DayMs), _repackRound);
+        Running = node.Runtime.Loops.RunAsync("backup maintenance", () => ExecuteAsync(pass, epoch, retention, repackRound));
+    }
+
+    private bool IsDue(PassStart now, RoundOutcome outcome)
+    {
+        var isStalled = outcome == RoundOutcome.Stalled;
+        if (!Running.IsCompleted || (!isStalled && !_repacked.IsEmpty))
+            return false;
+        var intervalMs = Math.Min(now.RetentionMs / PassesPerRetention, isStalled || _problem.Length > 0 ? RetryMs : IntervalMsMax);
+        return now.StartMs - _last.StartMs >= intervalMs || (now.RetentionMs, now.Repository) != (_last.RetentionMs, _last.Repository);
+    }
+
+    private Pass Plan(RoundOutcome outcome, long monotonicMs) =>
+        outcome == RoundOutcome.Completed ? new Pass.Full()
+        : _writes is WriteState.Stalled stall && monotonicMs - stall.SinceMs >= RetryMs ? new Pass.DiscardFailedRounds(stall.Round)
+        : new Pass.FreeSpace(_repackRound);
+
+    private async Task ExecuteAsync(Pass pass, BackupEpoch epoch, PointRetention retention, RoundId? repackRound)
+    {
+        try
         {
-            try
-            {
-                var problem = await CollectAsync(epoch, retention, usual => settled ?? (limit?.IsBefore(usual) == true ? limit : usual));
-                // Without deletions, repacking would only add objects.
-                if (repackRound is not null && problem is null)
-                    await RepackAsync(epoch, newest.Point, repackRound);
-                _problem = problem is null ? "" : $"old restore points cannot be deleted: {problem}";
-            }
-            catch (Exception e)
-            {
-                // A bug must show in the status too, and must not repeat this pass, which would reuse its object names.
-                if (!BackupContext.IsExpected(e) && !node.Stopping.IsCancellationRequested)
-                    node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "backup maintenance", e);
-                _problem = $"repository maintenance has failed: {e.Message}";
-            }
-        });
+            var problem = await CollectAsync(epoch, retention, pass);
+            // Without deletions, repacking would only add objects.
+            if (pass is Pass.Full && problem is null)
+                await RepackAsync(epoch, retention.Newest.Point, repackRound!);
+            _problem = problem is null ? "" : $"old restore points cannot be deleted: {problem}";
+        }
+        catch (Exception e)
+        {
+            // A bug must show in the status too, and must not repeat this pass, which would reuse its object names.
+            if (!BackupContext.IsExpected(e) && !node.Stopping.IsCancellationRequested)
+                node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "backup maintenance", e);
+            _problem = $"repository maintenance has failed: {e.Message}";
+        }
     }
 
     private async Task AdoptAsync(Repacker repacker, SavedTopic topic)
@@ -166,7 +181,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     }
 
     /// <summary>Collects garbage, and reports missing objects. Returns why a deletion has failed; null if none has.</summary>
-    private async Task<string?> CollectAsync(BackupEpoch epoch, PointRetention retention, Func<RoundId, RoundId> adjustHorizon)
+    private async Task<string?> CollectAsync(BackupEpoch epoch, PointRetention retention, Pass pass)
     {
         var (collector, newest) = (new GarbageCollector(epoch.Archive), retention.Newest);
         var names = await epoch.Archive.ListPointsAsync(isLong: true);
@@ -188,7 +203,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         var mustWait = (await FindRunningAsync(epoch))
             .Except(retained.Select(name => name.TimeMs))
             .Any(timeMs => timeMs < newest.Name.TimeMs);
-        await collector.SweepAsync(mustWait ? null : adjustHorizon(retention.FindHorizon(names)));
+        await collector.SweepAsync(mustWait ? null : pass.AdjustHorizon(retention.FindHorizon(names)));
         MissingCount = collector.MissingCount + CountMissingPoints(retention, names);
         await ReportMissingAsync(collector, newest.Point);
         return collector.Problem;
@@ -255,4 +270,47 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
         node.Log.LogBackupDamaged(topic.Name, partitions.Count);
         wake();
     }
+
+    /// <summary>The monotonic start time and the settings of a pass.</summary>
+    private readonly record struct PassStart(long StartMs, long RetentionMs, string Repository);
+
+    /// <summary>Whether the repository accepts restore points.</summary>
+    private abstract record WriteState
+    {
+        public sealed record Succeeding : WriteState;
+
+        /// <summary>The rounds before this one had failed by this monotonic time.</summary>
+        public sealed record Stalled(RoundId Round, long SinceMs) : WriteState;
+    }
+
+    /// <summary>The plan of one pass.</summary>
+    private abstract record Pass
+    {
+        /// <summary>Returns the round before which unreferenced objects are garbage.</summary>
+        public RoundId AdjustHorizon(RoundId usual) =>
+            this switch
+            {
+                DiscardFailedRounds(var before) => before,
+                FreeSpace({ } repack) when repack.IsBefore(usual) => repack,
+                _ => usual,
+            };
+
+        /// <summary>Collects garbage, and then repacks.</summary>
+        public sealed record Full : Pass;
+
+        /// <summary>Only collects garbage. It retains the last repack, because a failed write that references it may take effect.</summary>
+        public sealed record FreeSpace(RoundId? RetainedRepack) : Pass;
+
+        /// <summary>Also deletes the packs of failed rounds, whose writes can no longer take effect.</summary>
+        public sealed record DiscardFailedRounds(RoundId Before) : Pass;
+    }
+}
+
+/// <summary>The result of the backup round that precedes a maintenance pass.</summary>
+internal enum RoundOutcome
+{
+    Completed,
+
+    /// <summary>The round could not write to the repository, so the pass only frees space.</summary>
+    Stalled,
 }
