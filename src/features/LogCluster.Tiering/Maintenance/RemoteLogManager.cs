@@ -197,15 +197,18 @@ public sealed class RemoteLogManager(
         var epoch = replica.Leadership.Epoch;
         var wasUnknown = replica.Log.Tier.CopiedEndOffset < 0;
         var finished = Array.FindAll([log.Upload, log.Deletion, log.Confirmation], slot => slot.HasFinished);
-        var isRegular = MonotonicMs >= log.DueMs;
+        var trigger = MonotonicMs >= log.DueMs ? PassTrigger.Interval : PassTrigger.Change;
         log.DueMs = MaintenanceDeadlines.After(MonotonicMs, IntervalMs);
         try
         {
             await log.Remote.RefreshAsync();
-            log.Run(epoch, runtime.Clock.RetentionMs, AbandonedBeforeMs, IsShortOfSpace(replica), isRegular);
+            log.Run(epoch, runtime.Clock.RetentionMs, AbandonedBeforeMs, IsShortOfSpace(replica), trigger);
             foreach (var slot in finished)
-                slot.HasFinished = false;
-            if (log.LossCheck.IsCompleted && (log.Remote.Lost.HasSuspect || (isRegular && log.Remote.Lost.EndOffset > 0)))
+                slot.OnResultSeen();
+            if (
+                log.LossCheck.IsCompleted
+                && (log.Remote.Lost.HasSuspect || (trigger == PassTrigger.Interval && log.Remote.Lost.EndOffset > 0))
+            )
                 log.LossCheck = CheckLossAsync(log.Remote);
             Observe(log, log.AwaitsCopy && HasCopyDue(log));
             if (wasUnknown || !replica.IsLeader || !log.AwaitsCopy)
@@ -253,28 +256,27 @@ public sealed class RemoteLogManager(
     {
         var storeId = services.Identity.VerifiedId;
         var due = _logs
-            .Where(log => log.Probed.StoreId != storeId || (MonotonicMs - log.Probed.AtMs) / TrendIntervals >= IntervalMs)
+            .Where(log => log.LastProbe.StoreId != storeId || (MonotonicMs - log.LastProbe.AtMs) / TrendIntervals >= IntervalMs)
             .Where(log => IsUsable(log) && log.LossCheck.IsCompleted)
             .Where(log => log.Remote is { Replica: { IsLeader: true, Log.View.HasRemotePart: true }, Chain: not null })
-            .OrderBy(log => log.Probed.AtMs);
+            .OrderBy(log => log.LastProbe.AtMs);
         foreach (var log in due.Take(ChecksMax - _logs.Count(log => !log.LossCheck.IsCompleted)))
-            (log.Probed, log.LossCheck) = ((storeId, MonotonicMs), CheckLossAsync(log.Remote));
+            (log.LastProbe, log.LossCheck) = (new(storeId, MonotonicMs), CheckLossAsync(log.Remote));
     }
 
     private void StartConfirmations()
     {
         var due = _logs
             .Where(log => IsUsable(log) && log.Evictable is [.., var last] && last.EndOffset > log.Remote.ConfirmedEndOffset)
-            .Where(log => log.Confirmation is { IsFree: true, HasFinished: false } slot && MonotonicMs >= slot.RetryAtMs)
+            .Where(log => log.Confirmation.CanStart(MonotonicMs))
             .OrderBy(log => log.Confirmation.StartedMs);
         foreach (var log in due.Take(ChecksMax - _logs.Count(log => !log.Confirmation.IsFree)))
-            log.Confirmation.Running = ConfirmAsync(log);
+            log.Confirmation.Start(MonotonicMs, () => ConfirmAsync(log));
     }
 
     private async Task ConfirmAsync(TierMaintenance log)
     {
         var (slot, isConfirmed) = (log.Confirmation, false);
-        slot.StartedMs = MonotonicMs;
         try
         {
             isConfirmed = await log.Remote.Eviction.ConfirmAsync(log.Evictable);
@@ -284,8 +286,7 @@ public sealed class RemoteLogManager(
             runtime.Failures.Report(FailureDomain.BackgroundLoop, LoopName, e);
         }
 
-        slot.RetryAtMs = MonotonicMs + (isConfirmed ? 0 : Math.Min(IntervalMs, PauseMsMax));
-        slot.HasFinished = true;
+        slot.Finish(retryAtMs: MonotonicMs + (isConfirmed ? 0 : Math.Min(IntervalMs, PauseMsMax)));
         Wake();
     }
 
@@ -294,17 +295,17 @@ public sealed class RemoteLogManager(
         var uploads = FindStartable(
             log => log.Upload,
             config.Current.RemoteLogManagerCopierThreadPoolSize,
-            log => (!log.HasCopyFailed || MayRetry(MonotonicMs)) && log.AwaitsCopy && HasCopyDue(log)
+            log => (log.Health == UploadHealth.Healthy || MayRetry(MonotonicMs)) && log.AwaitsCopy && HasCopyDue(log)
         );
         foreach (var log in uploads)
-            log.Upload.Running = RunAsync(log, log.Upload, BucketOperation.Copy, CopyAsync);
+            log.Upload.Start(MonotonicMs, () => RunAsync(log, log.Upload, BucketOperation.Copy, CopyAsync));
         var deletions = FindStartable(
             log => log.Deletion,
             config.Current.RemoteLogManagerExpirationThreadPoolSize,
             log => log.Deletable.Count > 0
         );
         foreach (var log in deletions)
-            log.Deletion.Running = RunAsync(log, log.Deletion, BucketOperation.Delete, DeleteAsync);
+            log.Deletion.Start(MonotonicMs, () => RunAsync(log, log.Deletion, BucketOperation.Delete, DeleteAsync));
     }
 
     /// <summary>Lazily returns the led partitions that can start one kind of transfer, longest waiting first.</summary>
@@ -314,15 +315,15 @@ public sealed class RemoteLogManager(
         Func<TierMaintenance, bool> hasWork
     ) =>
         _logs
-            .Where(log => slotOf(log) is { Running.IsCompleted: true, HasFinished: false } slot && MonotonicMs >= slot.RetryAtMs)
+            .Where(log => slotOf(log).CanStart(MonotonicMs))
             .Where(log => !_wakes.IsClosed && log.Remote.Replica.CanAppend && log.Epoch == log.Remote.Replica.Leadership.Epoch)
             .OrderBy(log => slotOf(log).StartedMs)
             .Where(hasWork)
-            .Take(runningMax - _logs.Count(log => !slotOf(log).Running.IsCompleted));
+            .Take(runningMax - _logs.Count(log => !slotOf(log).IsFree));
 
     private bool MayRetry(long monotonicMs) =>
         _failures is var (count, retryAtMs)
-        && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.HasCopyFailed && !log.Upload.Running.IsCompleted)));
+        && (count == 0 || (monotonicMs >= retryAtMs && !_logs.Exists(log => log.Health == UploadHealth.Failing && !log.Upload.IsFree)));
 
     private bool HasCopyDue(TierMaintenance log) =>
         log.Remote.Replica.Log.Tier.HasCopyDue(log.Remote.Replica.LastStableOffset, runtime.WallClockMs, IsUrgent(log));
@@ -340,9 +341,9 @@ public sealed class RemoteLogManager(
         try
         {
             await _transfers.CopyAsync(log.Remote.Name, copy, id, () => replica.CanAppend && replica.Leadership.Epoch == epoch);
-            if (log.HasCopyFailed)
+            if (log.Health == UploadHealth.Failing)
                 _failures = new(0, 0);
-            log.HasCopyFailed = false;
+            log.Health = UploadHealth.Healthy;
         }
         catch (IOException) when (copy.DamagedOffset is { } offset)
         {
@@ -352,7 +353,7 @@ public sealed class RemoteLogManager(
         }
         catch (IOException) when (replica.CanAppend && replica.Leadership.Epoch == epoch)
         {
-            log.HasCopyFailed = true;
+            log.Health = UploadHealth.Failing;
             var count = _failures.Count;
             _failures = new(count + 1, MonotonicMs + Backoff.FromMs(PauseMsMin, Math.Min(IntervalMs, PauseMsMax)).DelayMsAfter(count + 1));
             throw;
@@ -376,7 +377,6 @@ public sealed class RemoteLogManager(
     /// </summary>
     private async Task RunAsync(TierMaintenance log, TransferSlot slot, BucketOperation operation, Func<TierMaintenance, Task> transfer)
     {
-        slot.StartedMs = MonotonicMs;
         var replica = log.Remote.Replica;
         var pauseMs = Math.Min(IntervalMs, PauseMsMax);
         try
@@ -396,8 +396,7 @@ public sealed class RemoteLogManager(
                 runtime.Failures.Report(FailureDomain.Partition, $"{replica.TopicPartition}", e);
         }
 
-        slot.RetryAtMs = Math.Max(slot.RetryAtMs, MonotonicMs + pauseMs);
-        slot.HasFinished = true;
+        slot.Finish(retryAtMs: MonotonicMs + pauseMs);
         Wake();
     }
 

@@ -40,8 +40,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
 
     public TransferSlot Confirmation { get; } = new();
 
-    /// <summary>The store id and the monotonic time of the last probe of the oldest segment.</summary>
-    public (string? StoreId, long AtMs) Probed { get; set; }
+    public SegmentProbe LastProbe { get; set; } = SegmentProbe.Never;
 
     /// <summary>The running search for lost offsets. The task never faults.</summary>
     public Task LossCheck { get; set; } = Task.CompletedTask;
@@ -56,8 +55,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
         set => Volatile.Write(ref _wantedEndOffset, value);
     }
 
-    /// <summary>Whether the last upload failed.</summary>
-    public bool HasCopyFailed { get; set; }
+    public UploadHealth Health { get; set; }
 
     private Partition Replica => remote.Replica;
 
@@ -72,10 +70,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// Runs one maintenance pass on segment metadata that was refreshed in this leader epoch. Throws <see cref="IOException"/>.
     /// </summary>
     /// <param name="abandonedBeforeMs">Unfinished uploads first seen before this monotonic time are abandoned.</param>
-    /// <param name="isRegular">
-    /// Whether a full interval has elapsed. If every pass could roll a segment, each upload would trigger the next.
-    /// </param>
-    public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace, bool isRegular)
+    public void Run(LeaderEpoch epoch, long wallClockMs, long abandonedBeforeMs, bool isShortOfSpace, PassTrigger trigger)
     {
         (Epoch, Deletable, Evictable) = (epoch, [], []);
         RestoreEpochs();
@@ -86,7 +81,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
         if (Replica.CanAppend && Replica.Leadership.Epoch == epoch)
         {
             if (Log.Config.IsTiered)
-                Lead(chain, snapshot.View, wallClockMs, isRegular);
+                Lead(chain, snapshot.View, wallClockMs, trigger);
             var isTiered = Log.Config.IsTiered;
             var deletable = chain.Segments.ById.Values.Where(IsDeletable(chain, isTiered, wallClockMs, abandonedBeforeMs));
             Deletable = [.. deletable.OrderBy(segment => segment.StartOffset)];
@@ -140,7 +135,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
         }
     }
 
-    private void Lead(SegmentChain chain, LogView view, long wallClockMs, bool isRegular)
+    private void Lead(SegmentChain chain, LogView view, long wallClockMs, PassTrigger trigger)
     {
         // A former leader has deleted these, and this replica has not heard of it, or has forgotten it in a crash.
         var firstKnown = chain.Within(view.LogStartOffset, view.LocalStartOffset).FirstOrDefault()?.FromOffset ?? view.LocalStartOffset;
@@ -151,7 +146,8 @@ internal sealed class TierMaintenance(RemoteLog remote)
         // A truncation may have cut into the last segment of the bucket. New replicas then wait for the next copy.
         var blocksNewReplicas =
             view.HasRemotePart && Log is { SegmentCount: 1, SizeBytes: > 0 } && !chain.HasReplicaStartFrom(view.LocalStartOffset);
-        if ((isRegular && Log.Tier.IsActiveSegmentDue(wallClockMs)) || (blocksNewReplicas && Log.Config.Tier is { IsCopyDisabled: false }))
+        var isDue = trigger == PassTrigger.Interval && Log.Tier.IsActiveSegmentDue(wallClockMs);
+        if (isDue || (blocksNewReplicas && Log.Config.Tier is { IsCopyDisabled: false }))
         {
             Log.Roll(wallClockMs);
             Replica.SignalChange();
@@ -163,17 +159,11 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// </summary>
     private void ApplyRetention(SegmentChain chain, LogView view, long wallClockMs)
     {
-        var config = Log.Config;
         var extents = chain.Within(Log.LogStartOffset, view.LocalStartOffset).ToList();
-        var excessBytes = extents.Sum(extent => extent.SizeBytes) + Log.SizeBytes - config.RetentionBytes;
-        foreach (var extent in extents)
-        {
-            excessBytes -= extent.SizeBytes;
-            var isOld = IsExpired(extent.Segment, wallClockMs);
-            if (!isOld && (config.RetentionBytes < 0 || excessBytes < 0))
-                return;
-            DeleteBelow(extent.EndOffset, isOld ? RemovalCause.Time : RemovalCause.Size);
-        }
+        var plan = PlanRetention(extents, wallClockMs);
+        plan.ForEach(step => DeleteBelow(step.EndOffset, step.Cause));
+        if (plan.Count < extents.Count)
+            return;
 
         // The records before a local segment that retention removes are older, so they go too, even if the list lacks them.
         if (
@@ -181,6 +171,23 @@ internal sealed class TierMaintenance(RemoteLog remote)
             && retained > view.LocalStartOffset
         )
             DeleteBelow(retained, Log.Retention.CauseOfFirst(wallClockMs));
+    }
+
+    /// <summary>Returns one step for each of the leading remote extents that retention removes.</summary>
+    private List<(long EndOffset, RemovalCause Cause)> PlanRetention(List<Extent> extents, long wallClockMs)
+    {
+        var (plan, retentionBytes) = (new List<(long, RemovalCause)>(), Log.Config.RetentionBytes);
+        var excessBytes = extents.Sum(extent => extent.SizeBytes) + Log.SizeBytes - retentionBytes;
+        foreach (var extent in extents)
+        {
+            excessBytes -= extent.SizeBytes;
+            var isOld = IsExpired(extent.Segment, wallClockMs);
+            if (!isOld && (retentionBytes < 0 || excessBytes < 0))
+                break;
+            plan.Add((extent.EndOffset, isOld ? RemovalCause.Time : RemovalCause.Size));
+        }
+
+        return plan;
     }
 
     private void DeleteBelow(long offset, RemovalCause cause)
@@ -213,26 +220,27 @@ internal sealed class TierMaintenance(RemoteLog remote)
     }
 }
 
-/// <summary>The state of one partition's uploads, deletions or confirmations. Each kind runs one at a time, independently.</summary>
-internal sealed class TransferSlot
+/// <summary>The reason for a maintenance pass.</summary>
+internal enum PassTrigger
 {
-    private volatile bool _hasFinished;
+    /// <summary>A full interval has elapsed. Only this pass rolls a due segment, or else each upload would trigger the next.</summary>
+    Interval,
 
-    /// <summary>The running transfer. The task never faults.</summary>
-    public Task Running { get; set; } = Task.CompletedTask;
+    /// <summary>A transfer has finished, or the leadership or the disk space has changed.</summary>
+    Change,
+}
 
-    /// <summary>Whether a transfer has completed since the last maintenance pass. The transfer sets it, from any thread.</summary>
-    public bool HasFinished
-    {
-        get => _hasFinished;
-        set => _hasFinished = value;
-    }
+/// <summary>A check of the oldest remote segment, in this store and at this monotonic time.</summary>
+internal sealed record SegmentProbe(string? StoreId, long AtMs)
+{
+    public static SegmentProbe Never { get; } = new(StoreId: null, AtMs: 0);
+}
 
-    public bool IsFree => Running.IsCompleted || HasFinished;
+/// <summary>The upload health of one partition.</summary>
+internal enum UploadHealth
+{
+    Healthy,
 
-    /// <summary>The monotonic start time of the last transfer, for round-robin scheduling of partitions.</summary>
-    public long StartedMs { get; set; }
-
-    /// <summary>The earliest monotonic time of the next transfer.</summary>
-    public long RetryAtMs { get; set; }
+    /// <summary>The last upload failed. Such partitions retry one at a time, with a common backoff.</summary>
+    Failing,
 }
