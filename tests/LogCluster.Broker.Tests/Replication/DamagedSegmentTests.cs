@@ -49,6 +49,38 @@ public sealed class DamagedSegmentTests
     }
 
     [Fact]
+    public void A_replica_that_has_lost_the_outcome_of_a_transaction_copies_its_log_at_startup()
+    {
+        using var cluster = TestCluster.Combined(3);
+        var damaged = 0;
+        cluster.Run(async () =>
+        {
+            damaged = await cluster.CreateReplicatedAsync("t", configs: ("segment.ms", "60000"));
+            using var connection = await cluster.ConnectAsync(damaged);
+            using var coordinator = await cluster.ConnectAsync(await connection.FindTransactionsAsync("id"));
+            var producer = await coordinator.InitAsync("id");
+            await connection.CallAsync(TransactionRequests.Produce(12, producer, "t", Uuid.Zero, "aborted"), 12);
+            await coordinator.CallAsync(TransactionRequests.End(producer, isCommit: false), TransactionRequests.EndVersion);
+            await cluster.Delay(TimeSpan.FromSeconds(61));
+            await connection.ProduceAsync("t", Batches.At(cluster.ClientTime.WallClockMs(), "later"));
+        });
+        cluster.Stop(damaged);
+        var (disk, index) = (cluster.Machine(damaged).Disk, Path.ChangeExtension(First, ".txnindex"));
+        var aborts = disk.ReadAllBytes(index);
+        disk.CorruptByte(First, disk.Stat(First).LengthBytes - 1);
+        disk.DeleteFile(index);
+
+        cluster.Start(damaged);
+
+        cluster.Run(async () =>
+        {
+            await UntilLoggedAsync(cluster, EventIds.ReplicaCopied);
+            await cluster.UntilInSyncAsync(damaged, "t", 3);
+        });
+        Assert.Equal(aborts, disk.ReadAllBytes(index));
+    }
+
+    [Fact]
     public void A_node_alone_names_the_damage_and_serves_the_rest()
     {
         using var broker = new TestBroker(Scrubbing);
