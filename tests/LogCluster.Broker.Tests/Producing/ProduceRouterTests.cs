@@ -2,6 +2,7 @@ using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Node.Authorization;
+using LogCluster.Node.Records;
 using LogCluster.Records;
 using LogCluster.Rules;
 using LogCluster.Simulation.Queues;
@@ -59,18 +60,31 @@ public sealed class ProduceRouterTests : IDisposable
         Assert.InRange(_cluster.ClientTime.GetElapsedTime(startedAt).TotalSeconds, secondsMin, secondsMax);
     }
 
+    [Fact]
+    public void A_write_returns_its_base_offset_from_a_local_or_remote_leader()
+    {
+        _cluster.Run(() => _cluster.CreateReplicatedAsync("plain", 1));
+        var admin = Shop with { Caller = Caller.Anonymous("client") };
+        for (var offset = 0; offset < 4; offset++)
+            Assert.Equal(new(ErrorCode.None, offset), Write(admin, "plain", Record, isOnLeader: offset % 2 == 0));
+        Assert.Equal(new(ErrorCode.TopicAuthorizationFailed, -1), Write(Shop, "plain", Record, isOnLeader: true));
+    }
+
     public void Dispose() => _cluster.Dispose();
 
-    private ErrorCode Write(Sender sender, string name, TextRecord record)
+    private ErrorCode Write(Sender sender, string name, TextRecord record) => Write(sender, name, record, isOnLeader: false).Error;
+
+    private RoutedResult Write(Sender sender, string name, TextRecord record, bool isOnLeader)
     {
         var topic = _cluster.Image.FindTopic(name)!;
-        var other = (topic.Partitions[0].Leader.Value % 3) + 1;
-        var node = _cluster.Node(other);
+        var leader = topic.Partitions[0].Leader.Value;
+        var id = isOnLeader ? leader : (leader % 3) + 1;
+        var node = _cluster.Node(id);
         var writes = node.Services!.ProduceOver(node.Replicas!.Queues.Parts.Services.Router);
         using var batch = new RecordBatchBuilder();
         var bytes = TextRecord.Write(batch, timestampMs: 0, [record]);
-        var result = ErrorCode.UnknownServerError;
-        var writing = _cluster.Machine(other).Run(async () => result = await writes.WriteAsync(sender, new(topic, 0, bytes, () => false)));
+        var result = new RoutedResult(ErrorCode.UnknownServerError);
+        var writing = _cluster.Machine(id).Run(async () => result = await writes.WriteAsync(sender, new(topic, 0, bytes, () => false)));
         _cluster.World.RunUntil(writing, TimeSpan.FromMinutes(1), "The write");
         return result;
     }

@@ -32,8 +32,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
     private readonly HashSet<Connection> _watched = [];
 
     /// <summary>Checks that the client may be a member of the group; null if it may. <see cref="Begin"/> checks it too.</summary>
-    public Fault? CheckAccess(in Client client, string? groupId) =>
-        node.Authorizer.AccessOf(client).Check(AclOperation.Read, Resource.Group(groupId ?? ""));
+    public Fault? CheckAccess(in Client client, string? groupId) => node.Authorizer.AccessOf(client).CheckGroupMember(groupId ?? "");
 
     /// <summary>
     /// Begins the next request of a session, or opens one. Errors: GROUP_AUTHORIZATION_FAILED, INVALID_REQUEST,

@@ -52,7 +52,8 @@ public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, No
         // Pooled, because a large array for each batch would cause full collections, which stop the whole node.
         using var builder = BuilderOf(batch);
         var routed = new RoutedBatch(topic, batch.Partition, builder.Build(), attempt.IsAbandoned, attempt.IsRetry);
-        return await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
+        var written = await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
+        return written.Error;
     }
 
     private static InvalidOperationException NotOpen() => new("The node has no services for records yet.");

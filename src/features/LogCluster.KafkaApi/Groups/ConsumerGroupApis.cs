@@ -3,6 +3,7 @@ using LogCluster.Coordinators.Groups.Consumer;
 using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Groups;
@@ -14,9 +15,7 @@ public sealed class ConsumerGroupHeartbeatHandler(GroupCoordinator groups, Group
     : ApiHandler<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>
 {
     protected override Admission Authorize(ConsumerGroupHeartbeatRequest request, RequestContext context) =>
-        Require(GroupApis.CheckMember(context.Access, request.GroupId, request.SubscribedTopicNames), fault =>
-            new() { ErrorCode = fault.Code }
-        );
+        Require(context.Access.CheckGroupMember(request.GroupId, request.SubscribedTopicNames), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<ConsumerGroupHeartbeatResponse?> HandleAsync(
         ConsumerGroupHeartbeatRequest request,
@@ -43,7 +42,7 @@ public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupP
     protected override Admission Authorize(ConsumerGroupDescribeRequest request, RequestContext context) =>
         Split(
             request.GroupIds,
-            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            id => context.Access.CheckGroupDescription(id),
             (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
         );
 
@@ -56,9 +55,7 @@ public sealed class ConsumerGroupDescribeHandler(GroupCoordinator groups, GroupP
             return new() { Groups = request.GroupIds.ConvertAll(id => ConsumerGroupService.Undescribed(id, disabled)) };
         var response = await groups.Consumers.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
-            GroupApis.CheckVisible(context.Access, TopicsOf(group)) is { } fault
-                ? ConsumerGroupService.Undescribed(group.GroupId, fault)
-                : group
+            context.Access.CheckGroupTopics(TopicsOf(group)) is { } fault ? ConsumerGroupService.Undescribed(group.GroupId, fault) : group
         );
         foreach (var group in response.Groups.Where(group => request.IncludeAuthorizedOperations && group.ErrorCode == ErrorCode.None))
             group.AuthorizedOperations = context.Access.OperationsOn(Resource.Group(group.GroupId));

@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Networking;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
@@ -64,7 +65,7 @@ public sealed class FindCoordinatorHandler(
     private static Fault? Check(sbyte type, string key, RequestContext context) =>
         type switch
         {
-            GroupType => context.Access.Check(AclOperation.Describe, Resource.Group(key)),
+            GroupType => context.Access.CheckGroupDescription(key),
             TransactionType => context.Access.Check(AclOperation.Describe, Resource.TransactionalId(key)),
             _ => context.Access.Check(AclOperation.ClusterAction, Resource.Cluster),
         };

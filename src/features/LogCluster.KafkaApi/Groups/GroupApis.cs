@@ -30,18 +30,6 @@ internal static class GroupApis
     }
 
     public static ClientIdentity ClientOf(RequestContext context) => new(context.ClientId ?? "", "/" + context.Caller.Host);
-
-    /// <summary>A member needs READ on its group, and DESCRIBE on each topic that it subscribes to.</summary>
-    public static Fault? CheckMember(Access access, string groupId, IEnumerable<string>? topics) =>
-        access.Check(AclOperation.Read, Resource.Group(groupId))
-        ?? topics?.Select(topic => access.Check(AclOperation.Describe, Resource.Topic(topic))).FirstOrDefault(fault => fault is not null);
-
-    /// <summary>A description of a group must not reveal topics that the caller may not see.</summary>
-    public static Fault? CheckVisible(Access access, IEnumerable<string> topics) =>
-        access.IsUnlimited
-        || topics.Distinct(StringComparer.Ordinal).All(topic => access.Allows(AclOperation.Describe, Resource.Topic(topic)))
-            ? null
-            : new(ErrorCode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.");
 }
 
 /// <summary>
@@ -55,7 +43,7 @@ public sealed class JoinGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     private const short NullProtocolVersion = 7;
 
     protected override Admission Authorize(JoinGroupRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault =>
+        Require(context.Access.CheckGroupMember(request.GroupId), fault =>
             new() { ErrorCode = fault.Code, ProtocolName = context.Version < NullProtocolVersion ? "" : null }
         );
 
@@ -102,7 +90,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
     private const short ProtocolVersion = 5;
 
     protected override Admission Authorize(SyncGroupRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+        Require(context.Access.CheckGroupMember(request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<SyncGroupResponse?> HandleAsync(SyncGroupRequest request, RequestContext context)
     {
@@ -130,7 +118,7 @@ public sealed class SyncGroupHandler(GroupCoordinator groups, MemoryBudget waiti
 public sealed class HeartbeatHandler(GroupCoordinator groups) : ApiHandler<HeartbeatRequest, HeartbeatResponse>
 {
     protected override Admission Authorize(HeartbeatRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+        Require(context.Access.CheckGroupMember(request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<HeartbeatResponse?> HandleAsync(HeartbeatRequest request, RequestContext context) =>
         await groups.HeartbeatAsync(request);
@@ -143,7 +131,7 @@ public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Leav
     private const short SeveralMembersVersion = 3;
 
     protected override Admission Authorize(LeaveGroupRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code });
+        Require(context.Access.CheckGroupMember(request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<LeaveGroupResponse?> HandleAsync(LeaveGroupRequest request, RequestContext context)
     {
@@ -164,11 +152,9 @@ public sealed class LeaveGroupHandler(GroupCoordinator groups) : ApiHandler<Leav
 public sealed class ListGroupsHandler(GroupCoordinator groups) : ApiHandler<ListGroupsRequest, ListGroupsResponse>
 {
     protected override Admission Authorize(ListGroupsRequest request, RequestContext context) =>
-        context.Access.Allows(AclOperation.Describe, Resource.Cluster)
+        context.Access.ListsAllGroups()
             ? Allowed
-            : Filter(response =>
-                response.Groups.RemoveAll(group => !context.Access.Allows(AclOperation.Describe, Resource.Group(group.GroupId)))
-            );
+            : Filter(response => response.Groups.RemoveAll(group => !context.Access.ListsGroup(group.GroupId)));
 
     protected override async ValueTask<ListGroupsResponse?> HandleAsync(ListGroupsRequest request, RequestContext context) =>
         await groups.ListGroupsAsync(request);
@@ -182,7 +168,7 @@ public sealed class DescribeGroupsHandler(GroupCoordinator groups) : ApiHandler<
     protected override Admission Authorize(DescribeGroupsRequest request, RequestContext context) =>
         Split(
             request.Groups,
-            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            id => context.Access.CheckGroupDescription(id),
             (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
         );
 
@@ -201,7 +187,7 @@ public sealed class DeleteGroupsHandler(GroupCoordinator groups, Queueing queues
     protected override Admission Authorize(DeleteGroupsRequest request, RequestContext context) =>
         Split(
             request.GroupsNames,
-            id => context.Access.Check(AclOperation.Delete, Resource.Group(id)),
+            id => context.Access.CheckGroupDeletion(id),
             (response, id, fault) => response.Results.Add(new() { GroupId = id, ErrorCode = fault.Code })
         );
 

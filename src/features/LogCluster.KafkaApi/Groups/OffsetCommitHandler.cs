@@ -1,7 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
-using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
@@ -19,10 +19,10 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
 
     protected override Admission Authorize(OffsetCommitRequest request, RequestContext context)
     {
-        var ofGroup = context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId));
+        var ofGroup = context.Access.CheckGroupCommit(request.GroupId);
         return Split(
             request.Topics,
-            topic => ofGroup ?? context.Access.CheckTopic(AclOperation.Read, context.Version >= TopicIdVersion, topic.TopicId, topic.Name),
+            topic => ofGroup ?? context.Access.CheckOffsetChange(topic.Name, context.Version >= TopicIdVersion, topic.TopicId),
             (response, topic, fault) =>
                 response.Topics.Add(
                     new()

@@ -1,7 +1,7 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
-using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
@@ -15,11 +15,11 @@ public sealed class OffsetDeleteHandler(GroupCoordinator groups, MetadataCache m
     : ApiHandler<OffsetDeleteRequest, OffsetDeleteResponse>
 {
     protected override Admission Authorize(OffsetDeleteRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), fault => new() { ErrorCode = fault.Code })
+        Require(context.Access.CheckGroupDeletion(request.GroupId), fault => new() { ErrorCode = fault.Code })
             .Then(() =>
                 Split(
                     request.Topics,
-                    topic => context.Access.Check(AclOperation.Read, Resource.Topic(topic.Name)),
+                    topic => context.Access.CheckOffsetChange(topic.Name),
                     (response, topic, fault) =>
                     {
                         if (response.ErrorCode == ErrorCode.None)

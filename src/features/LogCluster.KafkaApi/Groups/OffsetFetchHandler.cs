@@ -94,10 +94,10 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         RequestContext context
     )
     {
-        if (context.Access.Check(AclOperation.Describe, Resource.Group(request.GroupId)) is { } fault)
+        if (context.Access.CheckGroupDescription(request.GroupId) is { } fault)
             return new() { GroupId = request.GroupId, ErrorCode = fault.Code };
         var byId = context.Version >= TopicIdVersion;
-        var byDenial = request.Topics?.ToLookup(topic => context.Access.CheckTopic(AclOperation.Describe, byId, topic.TopicId, topic.Name));
+        var byDenial = request.Topics?.ToLookup(topic => context.Access.CheckOffsetFetch(topic.Name, byId, topic.TopicId));
         var group = await FetchAsync(request, byDenial?[null].ToList(), requireStable, byId);
         if (byDenial is null)
             group.Topics.RemoveAll(topic => !context.Access.Allows(AclOperation.Describe, Resource.Topic(topic.Name)));

@@ -4,6 +4,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Configuration;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Protocol;
 
@@ -16,7 +17,7 @@ public sealed class StreamsGroupHeartbeatHandler(TopicService topicService, Grou
     : ApiHandler<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
 {
     protected override Admission Authorize(StreamsGroupHeartbeatRequest request, RequestContext context) =>
-        Require(GroupApis.CheckMember(context.Access, request.GroupId, request.Topology?.Subtopologies.SelectMany(TopicsOf)), fault =>
+        Require(context.Access.CheckGroupMember(request.GroupId, request.Topology?.Subtopologies.SelectMany(TopicsOf)), fault =>
             new() { ErrorCode = fault.Code }
         );
 
@@ -70,7 +71,7 @@ public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupPr
     protected override Admission Authorize(StreamsGroupDescribeRequest request, RequestContext context) =>
         Split(
             request.GroupIds,
-            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            id => context.Access.CheckGroupDescription(id),
             (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
         );
 
@@ -83,7 +84,7 @@ public sealed class StreamsGroupDescribeHandler(GroupCoordinator groups, GroupPr
             return new() { Groups = request.GroupIds.ConvertAll(id => StreamsGroupService.Undescribed(id, disabled)) };
         var response = await groups.Streams.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
-            GroupApis.CheckVisible(context.Access, group.Topology?.Subtopologies?.SelectMany(TopicsOf) ?? []) is { } fault
+            context.Access.CheckGroupTopics(group.Topology?.Subtopologies?.SelectMany(TopicsOf) ?? []) is { } fault
                 ? StreamsGroupService.Undescribed(group.GroupId, fault)
                 : group
         );
@@ -115,7 +116,7 @@ public sealed class TopologyDescriptionHandler(GroupProtocol protocol)
     );
 
     protected override Admission Authorize(StreamsGroupTopologyDescriptionUpdateRequest request, RequestContext context) =>
-        Require(GroupApis.CheckMember(context.Access, request.GroupId, topics: null), fault => new() { ErrorCode = fault.Code });
+        Require(context.Access.CheckGroupMember(request.GroupId), fault => new() { ErrorCode = fault.Code });
 
     protected override ValueTask<StreamsGroupTopologyDescriptionUpdateResponse?> HandleAsync(
         StreamsGroupTopologyDescriptionUpdateRequest request,

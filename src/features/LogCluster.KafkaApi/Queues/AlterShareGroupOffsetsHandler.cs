@@ -3,6 +3,7 @@ using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
@@ -20,7 +21,7 @@ public sealed class AlterShareGroupOffsetsHandler(
     private static readonly Fault Negative = new(ErrorCode.InvalidRequest, "A start offset must not be negative.");
 
     protected override Admission Authorize(AlterShareGroupOffsetsRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)), Rejected);
+        Require(context.Access.CheckGroupCommit(request.GroupId), Rejected);
 
     protected override IEnumerable<string> ChangesOf(AlterShareGroupOffsetsRequest request, AlterShareGroupOffsetsResponse response) =>
         from topic in response.Responses
@@ -76,7 +77,7 @@ public sealed class DeleteShareGroupOffsetsHandler(Queueing queues, GroupProtoco
     : ApiHandler<DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse>
 {
     protected override Admission Authorize(DeleteShareGroupOffsetsRequest request, RequestContext context) =>
-        Require(context.Access.Check(AclOperation.Delete, Resource.Group(request.GroupId)), Rejected);
+        Require(context.Access.CheckGroupDeletion(request.GroupId), Rejected);
 
     protected override IEnumerable<string> ChangesOf(DeleteShareGroupOffsetsRequest request, DeleteShareGroupOffsetsResponse response) =>
         from topic in response.Responses

@@ -35,7 +35,7 @@ public sealed class DescribeShareGroupOffsetsHandler(Queueing queues, GroupProto
 
     private async Task<GroupResult> DescribeAsync(AskedGroup group, bool wantsOutlines, Access access)
     {
-        if ((protocol.CheckEnabled() ?? access.Check(AclOperation.Describe, Resource.Group(group.GroupId))) is { } fault)
+        if ((protocol.CheckEnabled() ?? access.CheckGroupDescription(group.GroupId)) is { } fault)
             return new()
             {
                 GroupId = group.GroupId,

@@ -3,6 +3,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Groups;
 using LogCluster.KafkaApi.Requests;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Coordination;
 using LogCluster.Protocol;
 
@@ -13,9 +14,7 @@ public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupPr
     : ApiHandler<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>
 {
     protected override Admission Authorize(ShareGroupHeartbeatRequest request, RequestContext context) =>
-        Require(GroupApis.CheckMember(context.Access, request.GroupId, request.SubscribedTopicNames), fault =>
-            new() { ErrorCode = fault.Code }
-        );
+        Require(context.Access.CheckGroupMember(request.GroupId, request.SubscribedTopicNames), fault => new() { ErrorCode = fault.Code });
 
     protected override async ValueTask<ShareGroupHeartbeatResponse?> HandleAsync(ShareGroupHeartbeatRequest request, RequestContext context)
     {
@@ -33,7 +32,7 @@ public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupPro
     protected override Admission Authorize(ShareGroupDescribeRequest request, RequestContext context) =>
         Split(
             request.GroupIds,
-            id => context.Access.Check(AclOperation.Describe, Resource.Group(id)),
+            id => context.Access.CheckGroupDescription(id),
             (response, id, fault) => response.Groups.Add(new() { GroupId = id, ErrorCode = fault.Code })
         );
 
@@ -43,8 +42,7 @@ public sealed class ShareGroupDescribeHandler(ShareGroupService groups, GroupPro
             return new() { Groups = request.GroupIds.ConvertAll(id => ShareGroupService.Undescribed(id, disabled)) };
         var response = await groups.DescribeAsync(request);
         response.Groups = response.Groups.ConvertAll(group =>
-            GroupApis.CheckVisible(
-                context.Access,
+            context.Access.CheckGroupTopics(
                 group.Members.SelectMany(member => member.Assignment.TopicPartitions, (_, topic) => topic.TopicName)
             )
                 is { } fault

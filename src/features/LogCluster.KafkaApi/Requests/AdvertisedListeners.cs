@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Networking;
+using LogCluster.Node.Clients;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
 
@@ -8,9 +9,7 @@ namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
 /// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
-/// Unless <c>advertised.listeners</c> has a host, a lone node names the address by which the client came: that works through port
-/// forwarding. With TLS it gives its name instead, because the client compares that with the certificate. A gateway finds its
-/// address in the same way. It gives clients that address in place of the address of each broker.
+/// A standalone node uses its <see cref="AdvertisedHost"/> instead. So does a gateway, which gives clients that address for every broker.
 /// </summary>
 public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache metadata)
 {
@@ -39,12 +38,7 @@ public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache met
     private PeerAddress OwnAddressFor(Connection connection)
     {
         var advertised = settings.Advertised.FirstOrDefault(spec => spec.Name == connection.Listener)?.Address;
-        var address = advertised ?? connection.Local;
-        if (settings.ProtocolOf(connection.Listener).HasTls)
-            return address with { Host = settings.CertifiedHostOf(connection.Listener, connection.Local) };
-        if (advertised is { Host.Length: > 0 })
-            return address;
-        return address with { Host = IsForwarded(connection) ? "127.0.0.1" : connection.Local.Host };
+        return new(AdvertisedHost.For(connection, settings), (advertised ?? connection.Local).Port);
     }
 
     /// <summary>
@@ -57,9 +51,4 @@ public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache met
         : NodeId.None.Value;
 
     internal LeaderHints HintsFor(Connection connection) => new(metadata.Current, this, connection);
-
-    /// <summary>A client of a container's published port is on the host, which may have no route to the container's address.</summary>
-    private bool IsForwarded(Connection connection) =>
-        settings.PortForwarders.Contains(connection.Remote.Host, StringComparer.Ordinal)
-        && settings.Listeners.Any(spec => spec.Name == connection.Listener && !spec.NamesHost);
 }

@@ -4,6 +4,7 @@ using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Transactions;
@@ -185,7 +186,7 @@ public sealed class AddOffsetsToTxnHandler(TransactionCoordinator transactions, 
     protected override Admission Authorize(AddOffsetsToTxnRequest request, RequestContext context) =>
         Require(
             context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
-                ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
+                ?? context.Access.CheckGroupCommit(request.GroupId),
             fault => new() { ErrorCode = fault.Code }
         );
 

@@ -4,6 +4,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.KafkaApi.Requests;
 using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Settings;
 using LogCluster.Node.Transactions;
@@ -29,13 +30,13 @@ public sealed class TxnOffsetCommitHandler(GroupCoordinator groups, PartitionVer
     protected override Admission Authorize(TxnOffsetCommitRequest request, RequestContext context) =>
         Require(
                 context.Access.Check(AclOperation.Write, Resource.TransactionalId(request.TransactionalId))
-                    ?? context.Access.Check(AclOperation.Read, Resource.Group(request.GroupId)),
+                    ?? context.Access.CheckGroupCommit(request.GroupId),
                 fault => Respond(request.Topics, _ => fault.Code)
             )
             .Then(() =>
                 Split(
                     request.Topics,
-                    topic => context.Access.CheckTopic(AclOperation.Read, context.Version >= TopicIdVersion, topic.TopicId, topic.Name),
+                    topic => context.Access.CheckOffsetChange(topic.Name, context.Version >= TopicIdVersion, topic.TopicId),
                     (response, topic, fault) => response.Topics.AddRange(Respond([topic], _ => fault.Code).Topics)
                 )
             );

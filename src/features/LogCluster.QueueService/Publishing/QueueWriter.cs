@@ -418,7 +418,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
             foreach (var publication in batch)
                 MessageRecords.Append(builder, publication, Queue, wallClockMs, headers);
             var leavesHeadroom = Forwards || batch[0].Message.Bytes.Length > LargeMessageBytes;
-            return await Node.Writes.WriteAsNodeAsync(
+            var written = await Node.Writes.WriteAsNodeAsync(
                 new(topic, partition, builder.Build(), IsAbandoned: () => false)
                 {
                     LeavesHeadroom = leavesHeadroom,
@@ -427,6 +427,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
                     IsPipelined = sequence > _sequence,
                 }
             );
+            return written.Error;
         }
         finally
         {

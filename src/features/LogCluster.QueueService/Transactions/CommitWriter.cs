@@ -157,7 +157,7 @@ internal sealed class CommitWriter(
             var (wallClockMs, headers) = (node.Runtime.TimestampMs, new List<RecordHeader>());
             batch.ForEach(send => MessageRecords.AppendCopy(builder, send.Message, send.Queue, wallClockMs, headers));
             var forwards = (topology.OptionsOf(queue.Id) ?? queue.Options).Declaration.RoutesDeadLetters;
-            return await node.Writes.WriteAsNodeAsync(
+            var written = await node.Writes.WriteAsNodeAsync(
                 new(target, partition, builder.Build(), IsAbandoned: () => false)
                 {
                     TransactionalId = id,
@@ -165,6 +165,7 @@ internal sealed class CommitWriter(
                     IsLocal = true,
                 }
             );
+            return written.Error;
         }
     }
 }

@@ -60,7 +60,7 @@ public sealed class SegmentCatalog(
         using var builder = new RecordBatchBuilder();
         builder.Append(wallClockMs, key: default, value);
         var batch = new RoutedBatch(topic, RemoteRecords.ShardOf(id, topic.Partitions.Count), builder.Build(), IsAbandoned: () => false);
-        var error = await writes.WriteSystemRecordsAsync(batch);
+        var (error, _) = await writes.WriteSystemRecordsAsync(batch);
         return error == ErrorCode.None
             ? await RefreshAsync(id)
             : throw new IOException($"{topic.Name}-{batch.Partition} rejects writes: {error}");

@@ -28,43 +28,42 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
     private const int TimeoutMs = 4_000;
 
     /// <summary>
-    /// Writes a batch on behalf of a sender, without retrying, and returns the Produce error code. After a retriable error, the batch may
-    /// have been appended.
+    /// Writes a batch on behalf of a sender, without retrying. After a retriable error, the batch may have been appended.
     /// </summary>
-    public Task<ErrorCode> WriteAsync(Sender sender, RoutedBatch batch) => WriteMessagesAsync(sender, batch);
+    public Task<RoutedResult> WriteAsync(Sender sender, RoutedBatch batch) => WriteMessagesAsync(sender, batch);
 
     /// <summary>Writes client messages with this node's permissions. The caller has authorized them, or they have no owner.</summary>
-    public Task<ErrorCode> WriteAsNodeAsync(RoutedBatch batch) => WriteMessagesAsync(sender: null, batch);
+    public Task<RoutedResult> WriteAsNodeAsync(RoutedBatch batch) => WriteMessagesAsync(sender: null, batch);
 
     /// <summary>Writes the cluster's own records to a system topic. Never pass data that a client supplied.</summary>
-    public Task<ErrorCode> WriteSystemRecordsAsync(RoutedBatch batch) => RouteAsync(sender: null, batch);
+    public Task<RoutedResult> WriteSystemRecordsAsync(RoutedBatch batch) => RouteAsync(sender: null, batch);
 
-    private Task<ErrorCode> WriteMessagesAsync(Sender? sender, RoutedBatch batch) =>
+    private Task<RoutedResult> WriteMessagesAsync(Sender? sender, RoutedBatch batch) =>
         node.Partitions.FindSystemTopic(batch.Topic.Name) is null
             ? RouteAsync(sender, batch)
-            : Task.FromResult(ErrorCode.InvalidTopicException);
+            : Task.FromResult(new RoutedResult(ErrorCode.InvalidTopicException));
 
-    private async Task<ErrorCode> RouteAsync(Sender? sender, RoutedBatch batch)
+    private async Task<RoutedResult> RouteAsync(Sender? sender, RoutedBatch batch)
     {
         if (sender is { } guarded)
         {
             if (node.Authorizer.AccessOf(guarded).Check(AclOperation.Write, Resource.Topic(batch.Topic.Name)) is { } denial)
-                return denial.Code;
+                return new(denial.Code);
             if (!batch.IsRetry)
                 await node.Quotas.PayAsync(guarded, QuotaKeys.Produce, batch.Bytes.Length, () => router.IsStopped || batch.IsAbandoned());
             if (batch.IsAbandoned())
-                return ErrorCode.RequestTimedOut;
+                return new(ErrorCode.RequestTimedOut);
         }
 
         return await router.CallAsync(
             new TopicPartition(batch.Topic.Name, batch.Partition),
             () => AppendAsync(sender, batch),
             leader => SendAsync(leader, sender, batch),
-            ErrorCode.NotLeaderOrFollower
+            new RoutedResult(ErrorCode.NotLeaderOrFollower)
         );
     }
 
-    private async Task<ErrorCode> AppendAsync(Sender? sender, RoutedBatch batch)
+    private async Task<RoutedResult> AppendAsync(Sender? sender, RoutedBatch batch)
     {
         var produced = new ProducedBatch(TopicKey.WithId(batch.Topic.Id), batch.Partition, new(batch.Bytes)) { Deferred = batch.Deferred };
         var call = new ProduceCall([produced], AllAcks, batch.TransactionalId, ProduceVersion, batch.Bytes.Length)
@@ -75,10 +74,10 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
         };
         await local.AppendPaidAsync(sender, call);
         await local.AcknowledgeAsync(call, TimeoutMs);
-        return produced.Result.Error;
+        return ResultOf(produced.Result.Error, produced.Result.BaseOffset);
     }
 
-    private async Task<ErrorCode> SendAsync(NodeId leader, Sender? sender, RoutedBatch batch)
+    private async Task<RoutedResult> SendAsync(NodeId leader, Sender? sender, RoutedBatch batch)
     {
         batch.Deferred?.CopyIn();
         var request = new ProduceRequest
@@ -95,9 +94,17 @@ public sealed class ProduceRouter(RecordContext node, ProduceService local, Lead
             LeavesHeadroom = batch.LeavesHeadroom,
         };
         using var response = await router.SendAsync(leader, request, ProduceVersion);
-        return response.Body.Responses[0].PartitionResponses[0].ErrorCode;
+        var result = response.Body.Responses[0].PartitionResponses[0];
+        return ResultOf(result.ErrorCode, result.BaseOffset);
     }
+
+    private static RoutedResult ResultOf(ErrorCode error, long baseOffset) => error == ErrorCode.None ? new(error, baseOffset) : new(error);
 }
+
+/// <summary>The outcome of a write through a <see cref="ProduceRouter"/>.</summary>
+/// <param name="Error">The Produce error code.</param>
+/// <param name="BaseOffset">The offset of the batch's first record; -1 after an error.</param>
+public readonly record struct RoutedResult(ErrorCode Error, long BaseOffset = -1);
 
 /// <summary>One record batch for a <see cref="ProduceRouter"/>, which may change its bytes.</summary>
 /// <param name="IsAbandoned">Returns true once the caller has stopped. The batch then stops waiting for quota, and is not sent.</param>

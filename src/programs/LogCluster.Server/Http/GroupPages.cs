@@ -31,7 +31,7 @@ internal sealed class GroupPages(BrokerNode node)
     {
         if (node.Groups is not { } groups)
             return Starting;
-        if (access.Check(AclOperation.Describe, Resource.Group(group)) is not null)
+        if (access.CheckGroupDescription(group) is not null)
             return HttpPage.Error(403, $"This endpoint requires permission to describe the group {group}.");
         var (error, all) = await groups.LagAsync(group);
         if (error == ErrorCode.GroupIdNotFound)

@@ -17,10 +17,6 @@ internal static class PageAccess
         && access.AllowsAll(AclOperation.Describe, ResourceType.Group)
         && access.AllowsAll(AclOperation.Describe, ResourceType.TransactionalId);
 
-    /// <summary>The rule of ListGroups.</summary>
-    public static bool ListsGroup(this Access access, string group) =>
-        access.Allows(AclOperation.Describe, Resource.Cluster) || access.Allows(AclOperation.Describe, Resource.Group(group));
-
     /// <summary>Removes the series of such topics and groups from a text in Prometheus' format.</summary>
     public static ReadOnlyMemory<byte> VisibleSeries(this Access access, ReadOnlyMemory<byte> text)
     {
