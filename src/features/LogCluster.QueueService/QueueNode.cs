@@ -88,8 +88,8 @@ public sealed class QueueNode
         _transactions = new(topology, _links, node);
         _transactions.RegisterHandlers();
         _cleaner = new(topology, node);
-        node.Transactions.SendToQueue = _transactions.SendOutcomeAsync;
-        node.Authorizer.PermitsQueueStorage = new StorageAccess(node, topology).Permits;
+        node.Transactions.Queues.Register(_transactions);
+        node.Authorizer.QueueStorage.Register(new StorageAccess(node, topology));
     }
 
     internal AmqpContext Context => _node;

@@ -12,7 +12,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// its partitions, but a share coordinator does. It asks the leader until that has read the state in its current epoch.
 /// It also notifies leaders of states that were reset or deleted, because a queue at rest does not ask. Thread-safe.
 /// </summary>
-public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services)
+public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services) : IShareStateObserver
 {
     /// <summary>Gives the leader time to apply the same metadata, and joins many changes into one round.</summary>
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);

@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.QueueService.Runtime;
 
 namespace LogCluster.QueueService.Topologies;
@@ -10,7 +11,7 @@ namespace LogCluster.QueueService.Topologies;
 /// Lets a user with read permission on a queue describe its group and read its topic, which is how the console and logctl show its status
 /// and messages. It grants no change, and nothing on a topic that the queue does not own. Thread-safe.
 /// </summary>
-internal sealed class StorageAccess(AmqpContext node, TopologyCache topology)
+internal sealed class StorageAccess(AmqpContext node, TopologyCache topology) : IQueueStorageAccess
 {
     public bool Permits(Caller caller, AclOperation operation, Resource resource)
     {

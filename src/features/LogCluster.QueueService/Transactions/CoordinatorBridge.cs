@@ -13,7 +13,7 @@ namespace LogCluster.QueueService.Transactions;
 /// Connects the queue service to the transaction coordinator of this node. It serves the calls of committing nodes, sends outcomes to
 /// queue leaders, and aborts the transactions of dead nodes. Thread-safe.
 /// </summary>
-internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links, AmqpContext node)
+internal sealed class CoordinatorBridge(TopologyCache topology, NodeLinks links, AmqpContext node) : IQueueOutcomeSender
 {
     /// <summary>Sends one call to the coordinator of its transactional id. Returns null if there is no response.</summary>
     public static async Task<TransactionResponse?> CallAsync(CoordinatorOperation call, NodeLinks links, AmqpContext node)

@@ -30,8 +30,8 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
         set => _shards.PartitionCount = value;
     }
 
-    /// <summary>Called for each share partition whose state may have been reset or deleted.</summary>
-    public Action<ShareKey>? Replaced { get; set; }
+    /// <summary>Receives state resets and deletions.</summary>
+    public ExtensionPoint<IShareStateObserver> Observer { get; } = new();
 
     /// <summary>The shards that this node leads, exposed for the simulator.</summary>
     internal IEnumerable<Shard<ShareStateMachine>> Shards => _shards.All;
@@ -93,7 +93,7 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
             error => error
         );
         if (hasExisted)
-            Replaced?.Invoke(key);
+            Observer.Current?.OnReplaced(key);
         return result;
     }
 
@@ -122,4 +122,11 @@ public interface IShareContext : ICoordinatorContext
 
     /// <summary>Deletes the records of a partition of <c>__share_group_state</c> below an offset, if it can.</summary>
     void DeleteBelow(int partition, long offset);
+}
+
+/// <summary>Observes the state changes that a share partition's leader did not request. Thread-safe.</summary>
+public interface IShareStateObserver
+{
+    /// <summary>Called for each share partition whose state may have been reset or deleted.</summary>
+    void OnReplaced(ShareKey key);
 }

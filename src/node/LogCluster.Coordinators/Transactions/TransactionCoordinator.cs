@@ -35,11 +35,8 @@ public sealed class TransactionCoordinator : ICoordinator
     /// <summary>Whether this node has sent the outcome of an AMQP transaction since it started.</summary>
     public bool HasQueueCommits => _hasQueueCommits;
 
-    /// <summary>
-    /// Sends an outcome to a partition of one of the <see cref="QueueParticipants"/>, and returns whether it is stored. Null until the
-    /// queue service has started.
-    /// </summary>
-    public Func<PendingMarkers, Uuid, int, Task<bool>>? SendToQueue { get; set; }
+    /// <summary>Sends outcomes to queues, once the queue service has started.</summary>
+    public ExtensionPoint<IQueueOutcomeSender> Queues { get; } = new();
 
     public int PartitionCount
     {

@@ -171,7 +171,7 @@ public readonly struct Access
         return
             decision is { IsAllowed: false, Rule: null }
             && !UsesOnlyAcls
-            && _authorizer.PermitsQueueStorage?.Invoke(_caller, operation, resource) == true
+            && _authorizer.QueueStorage.Current?.Permits(_caller, operation, resource) == true
             ? new(true, "the user has read permission on the queue")
             : decision;
     }

@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Rules;
@@ -35,10 +36,8 @@ public sealed class Authorizer(AccessPolicy? policy, AuditLog audit)
 
     public bool IsReady => policy is null || _image is not null;
 
-    /// <summary>
-    /// Returns whether a RabbitMQ permission grants an operation on the topic or group that stores a queue. Set by the queue service.
-    /// </summary>
-    public Func<Caller, AclOperation, Resource, bool>? PermitsQueueStorage { get; set; }
+    /// <summary>Grants access to the storage of queues, once the queue service has started.</summary>
+    public ExtensionPoint<IQueueStorageAccess> QueueStorage { get; } = new();
 
     /// <summary>Returns the catalog entries that may apply to a caller. Only principals of the type User have any.</summary>
     public AmqpCatalog CatalogFor(Caller caller) =>

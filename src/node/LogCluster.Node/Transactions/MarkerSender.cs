@@ -75,7 +75,7 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
 
     /// <summary>Returns whether a queue has stored the outcome, or no longer exists.</summary>
     private Task<bool> SendToQueueAsync(PendingMarkers pending, TopicPartition queue, TransactionCoordinator coordinator) =>
-        coordinator.SendToQueue?.Invoke(pending, QueueParticipants.QueueOf(queue)!.Value, queue.Partition)
+        coordinator.Queues.Current?.SendOutcomeAsync(pending, QueueParticipants.QueueOf(queue)!.Value, queue.Partition)
         ?? Task.FromResult(router.LeaderOf(new(SystemTopic.AmqpTopology.Name, 0)) is null);
 
     /// <summary>Returns the partitions that have their marker, or no longer need one.</summary>

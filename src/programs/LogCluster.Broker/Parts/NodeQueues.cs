@@ -55,7 +55,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
         services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
         Parts = new(services, coordinator, queues);
         _starter = new(coordinator, queues, services);
-        coordinator.Replaced = _starter.OnReplaced;
+        coordinator.Observer.Register(_starter);
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }
 
