@@ -65,15 +65,10 @@ public sealed partial class RegistryService
     public RegistryService(RegistryContext node, Meter? meter)
     {
         _node = node;
-        _lanes =
-        [
-            .. Enumerable
-                .Range(0, (int)Math.Clamp(node.Runtime.Budgets.Schemas.LimitBytes / LaneBytes, 1, LanesMax))
-                .Select(_ => new AsyncLock()),
-        ];
+        _lanes = [.. Enumerable.Range(0, (int)Math.Clamp(node.Memory.LimitBytes / LaneBytes, 1, LanesMax)).Select(_ => new AsyncLock())];
         _cache = new(node);
         _writer = new(node, _cache);
-        _parsed = new(node.Runtime.Budgets.Schemas, node.Runtime.Time);
+        _parsed = new(node.Memory, node.Runtime.Time);
         _calls = meter?.CreateCounter<long>("logcluster.registry.calls", null, "Schema registry requests, by HTTP status.");
         _calls?.Add(0, LabelOf(200));
         meter?.CreateObservableGauge(

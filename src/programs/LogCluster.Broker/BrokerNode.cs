@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
-using LogCluster.Amqp.Management;
 using LogCluster.Broker.Metrics;
+using LogCluster.Broker.Modules;
 using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Security;
@@ -21,7 +21,6 @@ using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Objects;
-using LogCluster.Tiering.Reading;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -46,7 +45,7 @@ public sealed class BrokerNode(
     private readonly BrokerMetrics? _metrics = meters is null ? null : new BrokerMetrics(meters, time, config.MetricsTopicsMax);
     private readonly NodeLogging _logging = new(logging, LogLevels.From(config), time);
 
-    // The startup stages, in creation order. Each depends only on those above it. StopAsync uses a different order.
+    // The startup stages, in creation order. Each depends only on those above it. CloseAsync uses a different order.
     private NodeAuthentication? _authentication;
     private NodeRuntime? _runtime;
     private NodeStorage? _storage;
@@ -78,8 +77,8 @@ public sealed class BrokerNode(
 
     public ProcessLimits Limits { get; init; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
 
-    /// <summary>The RabbitMQ definitions and default user that a broker creates at startup; null for none.</summary>
-    public Installation? Installation { get; init; }
+    /// <summary>The features of this node.</summary>
+    public NodeModules Modules { get; init; } = NodeModules.Default;
 
     /// <summary>Opens an S3 bucket. If null, the node can use only a directory as its object store.</summary>
     public Func<S3Address, IObjectStore>? OpenS3 { get; init; }
@@ -113,9 +112,6 @@ public sealed class BrokerNode(
 
     /// <summary>The client listeners and their bound addresses.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses => _service?.Addresses ?? [];
-
-    /// <summary>The AMQP listeners and their bound addresses; empty until startup completes.</summary>
-    public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses => _service?.AmqpAddresses ?? [];
 
     /// <summary>True if the node is a broker and is below its connection limit.</summary>
     public bool AcceptsConnections => _service?.AcceptsConnections == true;
@@ -183,7 +179,7 @@ public sealed class BrokerNode(
     public static NodeConfig Check(NodeConfig config, string baseDirectory)
     {
         _ = (LogLevels.From(config), RackAwareReplicas.IsConfigured(config));
-        var settings = NodeSettings.From(config, baseDirectory);
+        var settings = NodeSettings.From(config, baseDirectory, NodeModules.Default.Listeners);
         new NodeAuthentication(config, TimeProvider.System, NullLogger.Instance, meter: null).Open(settings);
         return settings.WithOwnDefaults(config);
     }
@@ -194,19 +190,13 @@ public sealed class BrokerNode(
     /// <summary>Returns the permissions of a caller on an HTTP page. Thread-safe.</summary>
     public Access AccessOf(Caller caller, string page) => new(Authorizer, caller, page);
 
-    /// <summary>Serves a call of RabbitMQ's management API, on a broker that has started. Thread-safe.</summary>
-    public Task<ManagementResponse> ManageAmqpAsync(ManagementRequest request) =>
-        _replicas!.Amqp.ManageAsync(request with { Listeners = AmqpAddresses });
+    /// <summary>Returns a module's listeners and their bound addresses; empty until startup completes. Thread-safe.</summary>
+    public IReadOnlyList<(string Name, PeerAddress Address)> AddressesOf(ListenerKind kind) =>
+        _isStarted ? [.. _replicas!.Parts.OfType<ModuleHost>().SelectMany(host => host.AddressesOf(kind))] : [];
 
-    /// <summary>Serves a call of the schema registry, on a broker that has started. Thread-safe.</summary>
-    public Task<RegistryReply> CallRegistryAsync(Caller caller, RegistryCall call) =>
-        _replicas!.Schemas.ServeAsync(caller, call, isForwarded: false);
-
-    /// <inheritdoc cref="NodeAmqp.Outage"/>
-    public string? AmqpOutage => _replicas?.Amqp.Outage;
-
-    /// <inheritdoc cref="NodeAmqp.CompletePasswordAsync"/>
-    public Task CompletePasswordAsync(Caller caller, string password) => _replicas!.Amqp.CompletePasswordAsync(caller, password);
+    /// <summary>Returns a component that a module has installed on this started node. Thread-safe.</summary>
+    internal T Part<T>()
+        where T : class, INodePart => _replicas!.Parts.Require<T>();
 
     /// <summary>Updates the sampled metrics. Call it before each scrape. Thread-safe.</summary>
     public Task RefreshMetricsAsync() => _metrics?.RefreshAsync() ?? Task.CompletedTask;
@@ -222,7 +212,7 @@ public sealed class BrokerNode(
     public async Task StartAsync(string baseDirectory, CancellationToken stop = default)
     {
         var startedAt = time.GetTimestamp();
-        var settings = NodeSettings.From(config, baseDirectory);
+        var settings = NodeSettings.From(config, baseDirectory, Modules.Listeners);
         (Self, DataDirectory) = (settings.Self, settings.DataDirectory);
         Authentication.Open(settings);
         new IdleSettings(Log).LogStatic(config);
@@ -237,13 +227,13 @@ public sealed class BrokerNode(
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
             // A node that still looks for its cluster has no data.
-            await (_replicas is null ? AbandonAsync() : StopAsync());
+            await (_replicas is null ? CloseAsync(isClean: false) : StopAsync());
             throw;
         }
         catch (Exception e)
         {
             _failed.TrySetException(e);
-            await AbandonAsync();
+            await CloseAsync(isClean: false);
             throw;
         }
     }
@@ -256,10 +246,61 @@ public sealed class BrokerNode(
             Failpoints = Probe.Node,
         };
         var runtime = _runtime = CreateRuntime(reserved);
-        var tiered = new TieredLogs(runtime, settings, config);
-        tiered.Refuse();
+        foreach (var module in Modules.All)
+            module.CheckStorage(runtime, settings, config);
         var storage = _storage = NodeStorage.Open(runtime, settings, progress => _recovery = progress);
         reserved.KeepReserve();
+        await FormatAsync(settings, runtime, storage, stop);
+        duplicates.RefuseIfMarked();
+        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController), config).RefuseOrRestore();
+
+        var replicas = _replicas = new NodeReplicas(runtime, storage, settings.WithOwnDefaults(config), Probe, _metrics);
+        replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
+        _ = runtime.Loops.RunAsync("failed log directories", () =>
+            storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail)
+        );
+
+        var identity = Identify(settings, storage);
+        var metadata = CreateMetadataCache(settings, identity, replicas);
+        var quorum = _quorum = MetadataQuorum.Open(runtime, settings, config, storage.Directories, metadata, Probe.ControllerHost);
+        _metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
+
+        var clusterId = storage.Meta.ClusterId;
+        var services = _services = new NodeServices(
+            replicas.Environment,
+            settings,
+            clusterId,
+            replicas.Groups,
+            replicas.Transactions,
+            quorum,
+            metadata,
+            Authorizer
+        );
+        Modules.Install(replicas.Environment, services, replicas.Parts, OpenStore);
+        var apis = new KafkaApis(runtime, settings, config, clusterId, replicas, quorum, services);
+
+        _controllerServer = StartControllerServer(settings, runtime, apis, quorum);
+        quorum.Start(Fail);
+        var stalls = _stalls = new DirectoryStalls(storage.Directories, config.LogDirFailureTimeout, time, _logging.Of(LogArea.Storage));
+        _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(isStalled => OnDisksWatched(isStalled, stalls, quorum)));
+        _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
+        if (_discovery is not null && settings.MayCreateCluster)
+            await quorum.WaitForVotersAsync(stop);
+
+        if (settings.IsBroker)
+        {
+            _service = new BrokerService(runtime, identity, duplicates, config, replicas, quorum, services, apis, _metrics);
+            if (Probe.TrustsOwnClock)
+                runtime.Clock.IsAlone = () => true;
+            await _service.StartAsync(settings, Limits, Fail, stop);
+        }
+
+        _isStarted = true;
+    }
+
+    /// <summary>Formats new log directories. A node without data first discovers or creates its cluster.</summary>
+    private async Task FormatAsync(NodeSettings settings, NodeRuntime runtime, NodeStorage storage, CancellationToken stop)
+    {
         // The default of a container image is for new directories only.
         var clusterId = storage.IsBlank || config.IsGiven("logcluster.cluster.id") ? config.ClusterId : null;
         // Kafka requires manual formatting of a controller without auto-join. A configured cluster id replaces that step.
@@ -270,25 +311,11 @@ public sealed class BrokerNode(
         _discovery = discovers ? new ClusterDiscovery(runtime, settings, Authorizer) : null;
         var discovered = _discovery is null ? null : await _discovery.RunAsync(ControllerLimits(settings, runtime)).WaitAsync(stop);
         storage.Format(settings, clusterId, discovered);
-        duplicates.RefuseIfMarked();
-        var hasCopyId = config.RemoteLogStorageCopyId is { Length: > 0 };
-        new CopiedNode(runtime, settings, storage.Meta, new NodeId(config.RestoreFromController), hasCopyId).RefuseOrRestore();
-        tiered.Mark();
-        var replicas = _replicas = new NodeReplicas(
-            runtime,
-            storage,
-            settings.WithOwnDefaults(config),
-            Probe,
-            _metrics,
-            OpenBucket(settings),
-            OpenStore
-        );
-        replicas.Live.Changed += new IdleSettings(Log).LogDynamic;
-        _ = runtime.Loops.RunAsync("failed log directories", () =>
-            storage.HandleFailuresAsync(replicas.Partitions, () => _service?.NotifyController(), Fail)
-        );
+    }
 
-        var identity = Identify(settings, storage);
+    /// <summary>Creates the metadata cache, which passes each image to the authorizer, the listeners and the replicas.</summary>
+    private MetadataCache CreateMetadataCache(NodeSettings settings, BrokerIdentity identity, NodeReplicas replicas)
+    {
         var userCount = 0;
         var metadata = new MetadataCache(settings.IsBroker ? (Self, identity.IncarnationId) : null, time, (image, touched) =>
         {
@@ -306,37 +333,7 @@ public sealed class BrokerNode(
             _metrics?.Cluster.OnImage(Self, image, touched);
         });
         Authentication.Credentials = () => metadata.Credentials;
-        var quorum = _quorum = MetadataQuorum.Open(runtime, settings, config, storage.Directories, metadata, Probe.ControllerHost);
-        _metrics?.Cluster.Observe(metadata, quorum.Raft, storage.Directories);
-        var services = _services = new NodeServices(
-            runtime,
-            settings,
-            config,
-            storage.Meta.ClusterId,
-            replicas,
-            quorum,
-            metadata,
-            Authorizer,
-            _metrics
-        );
-        var apis = new KafkaApis(runtime, settings, config, storage.Meta.ClusterId, replicas, quorum, services, Probe.Gateway);
-        _controllerServer = StartControllerServer(settings, runtime, apis, quorum);
-        quorum.Start(Fail);
-        var stalls = _stalls = new DirectoryStalls(storage.Directories, config.LogDirFailureTimeout, time, _logging.Of(LogArea.Storage));
-        _ = runtime.Loops.RunAsync("stalled disks", () => stalls.RunAsync(isStalled => OnDisksWatched(isStalled, stalls, quorum)));
-        _stopCheck = new StopCheck(Self, metadata, replicas.Live, quorum, time, Log);
-        if (discovered is not null && settings.MayCreateCluster)
-            await quorum.WaitForVotersAsync(stop);
-
-        if (settings.IsBroker)
-        {
-            _service = new BrokerService(runtime, identity, duplicates, config, replicas, quorum, services, apis, _metrics);
-            if (Probe.TrustsOwnClock)
-                runtime.Clock.IsAlone = () => true;
-            await _service.StartAsync(settings, Limits, Installation, Fail, stop);
-        }
-
-        _isStarted = true;
+        return metadata;
     }
 
     /// <summary>
@@ -353,20 +350,6 @@ public sealed class BrokerNode(
         quorum.ResignInBackground();
     }
 
-    private (BucketSettings Settings, IObjectStore Store)? OpenBucket(NodeSettings settings)
-    {
-        if (settings.Bucket is not { } bucket)
-        {
-            if (settings.IsBroker && config.RemoteLogStorageSystemEnable)
-                Log.LogBucketUnsupported(BucketSettings.ObstacleOf(config)!);
-            return null;
-        }
-
-        var store = OpenStore(new(bucket.S3, bucket.Directory, bucket.KeyPrefix));
-        Log.LogBucketInUse(bucket);
-        return (bucket, store);
-    }
-
     private IObjectStore OpenStore(BucketAddress address) =>
         address.S3 is { } location
             ? OpenS3?.Invoke(location) ?? throw new InvalidDataException("This binary has no S3 client; use a directory.")
@@ -380,7 +363,7 @@ public sealed class BrokerNode(
 
     private NodeRuntime CreateRuntime(IDisk usable)
     {
-        var budgets = NodeBudgets.From(config, Limits.MemoryBytes);
+        var budgets = new NodeBudgets(config, Limits.MemoryBytes);
         var failures = new NodeFailures(time, Log, _metrics?.Failures, Probe.Failed);
         foreach (var domain in Enum.GetValues<FailureDomain>())
             failures.Expect(domain, "");
@@ -402,17 +385,19 @@ public sealed class BrokerNode(
         };
     }
 
-    private BrokerIdentity Identify(NodeSettings settings, NodeStorage storage) =>
-        new(
+    private BrokerIdentity Identify(NodeSettings settings, NodeStorage storage)
+    {
+        var identity = new BrokerIdentity(
             Self,
             storage.Meta.ClusterId,
             Uuid.Random(random),
             settings.BrokerEndpoints,
             config.BrokerRack is { Length: > 0 } rack ? rack : null,
             storage.Directories.PreviousBrokerEpoch ?? CleanShutdownMarker.NoBrokerEpoch,
-            config.BrokerHeartbeatInterval,
-            RunsSchemaRegistry: config.SchemaRegistryListener is { Length: > 0 }
+            config.BrokerHeartbeatInterval
         );
+        return Modules.All.Aggregate(identity, (sum, module) => module.Advertise(sum, config));
+    }
 
     private ConnectionLimits ControllerLimits(NodeSettings settings, NodeRuntime runtime) =>
         runtime.Budgets.ControllerLimits(config) with
@@ -430,7 +415,7 @@ public sealed class BrokerNode(
         var table = new ApiTable(apis.ForController(controller), Authorizer, _metrics?.Requests)
         {
             EntriesMax = runtime.Budgets.RequestEntriesMax,
-            Rpc = RpcHandlers.ForController(quorum.LocalClient(), _services!),
+            Rpc = _services!.ControllerCalls,
         };
         var server = (runtime with { Network = runtime.Network.ForControllers() }).Serve(table, ControllerLimits(settings, runtime));
         foreach (var listener in settings.ControllerListeners)
@@ -494,6 +479,15 @@ public sealed class BrokerNode(
             Log.LogNodeStopping(Self);
         if (_service is not null)
             await _service.LeaveAsync();
+        await CloseAsync(isClean: true);
+        if (isFirst)
+            Log.LogNodeStopped(Self, new Duration(time.GetElapsedTime(startedAt)));
+    }
+
+    /// <summary>Stops the stages that exist.</summary>
+    /// <param name="isClean">False after a failed startup. The logs are then not flushed, and the next startup recovers them.</param>
+    private async Task CloseAsync(bool isClean)
+    {
         _runtime?.Loops.Stop();
         // Connections close before partitions. Otherwise waiting requests would fail with UNKNOWN_TOPIC_OR_PARTITION.
         var disconnected = _service?.StopAsync();
@@ -503,44 +497,26 @@ public sealed class BrokerNode(
         var brokerEpoch = disconnected is null ? CleanShutdownMarker.NoBrokerEpoch : await disconnected;
         if (_replicas is not null)
             await _replicas.StopAsync();
-        if (_quorum is not null)
+        if (isClean && _quorum is not null)
             await _quorum.StopAsync();
         if (_controllerServer is not null)
             await _controllerServer.StopAsync();
         try
         {
-            _storage?.Close(brokerEpoch);
+            if (isClean)
+            {
+                _storage?.Close(brokerEpoch);
+            }
+            else
+            {
+                _quorum?.Dispose();
+                _storage?.Dispose();
+            }
         }
         finally
         {
             _stalls?.Stop();
         }
-
-        if (isFirst)
-            Log.LogNodeStopped(Self, new Duration(time.GetElapsedTime(startedAt)));
-    }
-
-    /// <summary>
-    /// Releases the resources of a failed startup. The logs are not flushed, and are left for the next startup to recover.
-    /// </summary>
-    private async Task AbandonAsync()
-    {
-        _runtime?.Loops.Stop();
-        var disconnected = _service?.StopAsync();
-        _replicas?.Tiering?.Dispose();
-        _replicas?.Backup.Dispose();
-        _replicas?.Schemas.Dispose();
-        if (_replicas is not null)
-            await _replicas.Amqp.AbortWaitsAsync();
-        if (_controllerServer is not null)
-            await _controllerServer.StopAsync();
-        if (disconnected is not null)
-            await disconnected;
-        if (_replicas is not null)
-            await _replicas.Replication.StopAsync();
-        _stalls?.Stop();
-        _quorum?.Dispose();
-        _storage?.Dispose();
     }
 
     public async ValueTask DisposeAsync() => await StopAsync();

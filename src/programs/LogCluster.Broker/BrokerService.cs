@@ -1,6 +1,5 @@
-using LogCluster.Amqp.Management;
-using LogCluster.Backup.Runtime;
 using LogCluster.Broker.Metrics;
+using LogCluster.Broker.Parts;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.KafkaApi.Requests;
@@ -12,8 +11,6 @@ using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
-using LogCluster.QueueService.Runtime;
-using LogCluster.Rules;
 
 namespace LogCluster.Broker;
 
@@ -87,8 +84,7 @@ internal sealed class BrokerService : IDisposable
         _server = services.Listeners.Open(apis.WithGateway(table, _metrics?.Gateway), runtime.Budgets.ClientLimits(config));
         _lagRouter = new LeaderRouter(identity.Self, "group-lag", EndOffsets.Timeout, replicas.Replication, runtime);
         var ends = new EndOffsets(replicas.Partitions, _lagRouter, services.Metadata);
-        replicas.Queues.Parts.Services.Topics = services.Topics;
-        _sampler = new(replicas.Groups.Coordinator, replicas.Queues.Parts, services.Metadata, replicas.Live, ends, runtime.Time);
+        _sampler = new(replicas.Groups.Coordinator, services.ShareProgress.Required, services.Metadata, replicas.Live, ends, runtime.Time);
         Groups = new GroupReports(replicas.Groups.Coordinator, _sampler, replicas.Groups.Monitor);
     }
 
@@ -117,9 +113,6 @@ internal sealed class BrokerService : IDisposable
     /// <summary>The Kafka listeners and their bound addresses; empty until this broker is registered.</summary>
     public IReadOnlyList<(string Name, PeerAddress Address)> Addresses { get; private set; } = [];
 
-    /// <summary>The AMQP listeners and their bound addresses; empty until the controller has unfenced this broker.</summary>
-    public IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses { get; private set; } = [];
-
     /// <inheritdoc cref="ConnectionServer.HasRoom"/>
     public bool AcceptsConnections => _server.HasRoom;
 
@@ -127,18 +120,10 @@ internal sealed class BrokerService : IDisposable
     /// Registers the broker, opens its listeners, and waits until it is unfenced. Throws the exceptions of
     /// <see cref="BrokerLifecycle.RegisterAsync"/>.
     /// </summary>
-    /// <param name="installation">The definitions to install before the AMQP listeners open, so that the first client finds them.</param>
-    public async Task StartAsync(
-        NodeSettings settings,
-        ProcessLimits limits,
-        Installation? installation,
-        Action<Exception> fail,
-        CancellationToken stop
-    )
+    public async Task StartAsync(NodeSettings settings, ProcessLimits limits, Action<Exception> fail, CancellationToken stop)
     {
         await _lifecycle.RegisterAsync(_config.InitialBrokerRegistrationTimeout, stop);
-        if (settings.AmqpListeners.Count > 0)
-            _replicas.Amqp.RequireEnforcement(_config);
+        _replicas.Parts.CheckMetadata();
         _replicas.SetStraysAside();
         // No other node can join a controller without a listener.
         if (!settings.IsController || settings.ControllerListeners.Count > 0)
@@ -167,21 +152,12 @@ internal sealed class BrokerService : IDisposable
         // A standalone node cannot outlive its controller.
         if (!settings.Quorum.IsAlone)
             _ = _runtime.Loops.RunAsync("producer ids", _replicas.Transactions.ProducerIds.PrefetchAsync);
-        _replicas.Amqp.Open(CreateAmqpContext);
-        _replicas.Backup.Open(CreateBackupContext, _services.Authorizer);
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops, fail).WaitAsync(stop);
         _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
         if (!settings.Quorum.IsAlone)
             _ = _runtime.Loops.RunAsync("isolation check", _isolation.RunAsync);
-        if (installation is not null)
-        {
-            // If this node has replaced the last Kafka node, the controller is about to raise the level that users require.
-            await _services.Metadata.WaitUntilAsync(image => image.IsFinalizedAt(ReleaseLevel.V011)).WaitAsync(stop);
-            await _replicas.Amqp.InstallAsync(installation, stop);
-        }
-
-        AmqpAddresses = [.. settings.AmqpListeners.Select(listener => (listener.Name, ListenForAmqp(listener)))];
+        await _replicas.Parts.OnUnfencedAsync(stop);
     }
 
     /// <summary>Sends the next heartbeat immediately, to report a state change to the controller. Thread-safe.</summary>
@@ -208,7 +184,7 @@ internal sealed class BrokerService : IDisposable
     /// </summary>
     public async Task LeaveAsync()
     {
-        await _replicas.DrainAsync();
+        await _replicas.Parts.DrainAsync();
         if (_services.Metadata.Current.Brokers.Count <= 1)
             return;
         var hasController = _quorum.Raft.View().HasLeaderContact;
@@ -248,62 +224,6 @@ internal sealed class BrokerService : IDisposable
         _replicas.Groups.Monitor.Stop();
         _lagRouter.Dispose();
     }
-
-    private PeerAddress ListenForAmqp(ListenerSpec listener)
-    {
-        var address = _services.Listeners.Listen(listener.Name, listener.Address, _replicas.Amqp.Serve(), AmqpContext.ClientId);
-        var (log, shown) = (_runtime.Logging.Of(LogArea.Node), $"{listener.Name}://{address}");
-        log.LogAmqpListening(shown);
-        return address;
-    }
-
-    private BackupContext CreateBackupContext(RepositoryCache repositories, CancellationToken stopping) =>
-        new()
-        {
-            Self = _self,
-            Runtime = _runtime,
-            Live = _replicas.Live,
-            Metadata = _services.Metadata,
-            Controller = _services.Controller,
-            Partitions = _replicas.Partitions,
-            Groups = _replicas.Groups.Coordinator,
-            Transactions = _replicas.Transactions.Coordinator,
-            ProducerIds = _replicas.Transactions.ProducerIds,
-            Queues = _replicas.Queues.Parts,
-            Exchanges = _replicas.Exchanges.Services,
-            OffsetsTopic = _services.OffsetsTopic,
-            ShareStateTopic = _services.ShareStateTopic,
-            RequireRegistry = () => _replicas.Schemas.Built,
-            RequireQueueService = _replicas.Amqp.Require,
-            Failpoints = _replicas.Backup.Failpoints,
-            Repositories = repositories,
-            Stopping = stopping,
-        };
-
-    private AmqpContext CreateAmqpContext(LeaderRouter writes) =>
-        new(_self, _runtime, _replicas.Replication, _replicas.Live)
-        {
-            Loop = _runtime.Network.LoopContext,
-            Partitions = _replicas.Partitions,
-            Queues = _replicas.Queues.Parts,
-            Exchanges = _replicas.Exchanges.Led,
-            Groups = _replicas.Groups.Coordinator,
-            ProducerIds = _replicas.Transactions.ProducerIds,
-            Authorizer = _services.Authorizer,
-            Quotas = _services.Quotas,
-            Traffic = _services.Traffic,
-            Gate = _services.Gate,
-            Controller = _services.Controller,
-            Topics = _services.Topics,
-            TopologyTopic = _services.AmqpTopic,
-            TransactionTopic = _services.TransactionTopic,
-            Transactions = _replicas.Transactions.Coordinator,
-            OffsetsTopic = _services.OffsetsTopic,
-            ShareStateTopic = _services.ShareStateTopic,
-            Writes = _services.ProduceOver(writes),
-            Metrics = _metrics is null ? null : new(_metrics.Meter),
-            Failpoints = _replicas.Amqp.Failpoints,
-        };
 
     /// <summary>
     /// Applies the connection limits. It is asynchronous because overrides may contain host names, and the metadata loader must not wait

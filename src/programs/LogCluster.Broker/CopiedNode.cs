@@ -22,8 +22,7 @@ namespace LogCluster.Broker;
 /// its controllers' addresses have all changed. It then fails to start, or is restored as a separate cluster.
 /// </summary>
 /// <param name="source">The controller to restore from (<see cref="RestoreKey"/>); <see cref="NodeId.None"/> if it is not set.</param>
-/// <param name="hasCopyId">True if the node's configuration file sets <see cref="MetadataImageRecords.CopyIdKey"/>.</param>
-internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings settings, MetaProperties meta, NodeId source, bool hasCopyId)
+internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings settings, MetaProperties meta, NodeId source, NodeConfig config)
 {
     public const string RestoreKey = "logcluster.restore.from.controller";
 
@@ -34,13 +33,16 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
     private readonly string _directory = Path.Combine(settings.DataDirectory, MetadataPartition.ToString());
     private readonly KnownAddresses _configured = KnownAddresses.Of(settings);
 
+    /// <summary>True if the node's configuration file sets <see cref="MetadataImageRecords.CopyIdKey"/>.</summary>
+    private bool HasCopyId => config.RemoteLogStorageCopyId is { Length: > 0 };
+
     /// <summary>
     /// Rejects a copied disk, or restores it with its new addresses. Throws <see cref="InvalidDataException"/> or <see cref="IOException"/>
     /// with the cause and the fix.
     /// </summary>
     public void RefuseOrRestore()
     {
-        if (source != NodeId.None && settings is { Bucket: not null, Quorum.BootstrapServers.Count: 0 } && !hasCopyId)
+        if (source != NodeId.None && settings is { Bucket: not null, Quorum.BootstrapServers.Count: 0 } && !HasCopyId)
             throw CannotProtectBucket();
         if (settings.Quorum.IsAlone)
             return;
@@ -147,7 +149,7 @@ internal sealed partial class CopiedNode(NodeRuntime runtime, NodeSettings setti
             // A single-node cluster has no peers, so its copy can cause harm only in the object store.
             var image = StoppedMetadata.Read(log, snapshots);
             var isOnlyNode = voters.Keys.Select(voter => voter.Id).Concat(image.Brokers.Keys).All(node => node == settings.Self);
-            return isOnlyNode && (hasCopyId || !image.Configs.Values.Any(TopicConfigs.IsTiered)) ? null : voters;
+            return isOnlyNode && (HasCopyId || !image.Configs.Values.Any(TopicConfigs.IsTiered)) ? null : voters;
         }
         catch (InvalidDataException) when (former is null)
         {

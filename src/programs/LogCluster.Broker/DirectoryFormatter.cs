@@ -30,7 +30,7 @@ public static class DirectoryFormatter
     /// </summary>
     public static string Format(NodeConfig config, IDisk disk, Random random, string baseDirectory, FormatRequest request)
     {
-        var settings = NodeSettings.From(config, baseDirectory);
+        var settings = NodeSettings.From(config, baseDirectory, NodeModules.Default.Listeners);
         _ = (LevelsOf(settings, request), UsersOf(request));
         var locks = new List<IDisposable>();
         try

@@ -1,3 +1,5 @@
+using LogCluster.Broker.Modules;
+using LogCluster.Broker.Parts;
 using LogCluster.KafkaApi.Cluster;
 using LogCluster.KafkaApi.Configs;
 using LogCluster.KafkaApi.Gateway;
@@ -26,11 +28,11 @@ internal sealed class KafkaApis(
     string clusterId,
     NodeReplicas replicas,
     MetadataQuorum quorum,
-    NodeServices services,
-    GatewayFailpoints gatewayFailpoints
+    NodeServices services
 )
 {
     private readonly MetadataCache _metadata = services.Metadata;
+    private readonly NodeQueues _queues = replicas.Parts.Require<NodeQueues>();
     private readonly AdvertisedListeners _advertised = new(settings, services.Metadata);
 
     /// <summary>Wraps a broker's API table in the gateway protocol.</summary>
@@ -51,7 +53,7 @@ internal sealed class KafkaApis(
                 services.Gate,
                 replicas.Live,
                 metrics,
-                gatewayFailpoints
+                replicas.Environment.Probe.Gateway
             )
         );
     }
@@ -66,7 +68,9 @@ internal sealed class KafkaApis(
             .. OfTransactions(),
             new MetadataHandler(services.Topics, _metadata, _advertised, config, clusterId),
             new DescribeTopicPartitionsHandler(_metadata, config),
-            new DescribeLogDirsHandler(replicas.Partitions, config.FollowerFetchLastTieredOffsetEnable, replicas.DescribeStoreProblem),
+            new DescribeLogDirsHandler(replicas.Partitions, config.FollowerFetchLastTieredOffsetEnable, () =>
+                TieringModule.DescribeProblem(replicas.Environment, replicas.Parts)
+            ),
             new AlterReplicaLogDirsHandler(services.Partitions, replicas.Partitions, replicas.Replication.Moves),
             new DescribeClientQuotasHandler(_metadata),
         ];
@@ -77,7 +81,7 @@ internal sealed class KafkaApis(
     /// </summary>
     public IReadOnlyList<IApiHandler> ForController(LocalController local)
     {
-        var controller = quorum.LocalClient();
+        var controller = services.LocalController;
         return
         [
             .. OfEveryNode(controller, isController: true),
@@ -90,6 +94,7 @@ internal sealed class KafkaApis(
 
     private IReadOnlyList<IApiHandler> OfEveryNode(ControllerClient controller, bool isController)
     {
+        var declarations = _queues.Parts.Services.Declarations;
         var topics = new TopicService(
             new(controller, _metadata, config, settings.MakesItsOwnCluster),
             controller,
@@ -108,8 +113,8 @@ internal sealed class KafkaApis(
             new CreatePartitionsHandler(controller, _metadata),
             new ElectLeadersHandler(controller),
             new DescribeConfigsHandler(_metadata, services.Authorizer, replicas.Live, runtime.Logging, settings.Self),
-            new AlterConfigsHandler(controller, _metadata, config, replicas.Amqp, settings.Self, isController),
-            new IncrementalAlterConfigsHandler(controller, _metadata, config, runtime.Logging, replicas.Amqp, settings.Self, isController),
+            new AlterConfigsHandler(controller, _metadata, config, declarations, settings.Self, isController),
+            new IncrementalAlterConfigsHandler(controller, _metadata, config, runtime.Logging, declarations, settings.Self, isController),
             new ListConfigResourcesHandler(_metadata),
             .. SaslApis.All,
             .. new AclApis(controller, _metadata, services.Authorizer).Handlers,
@@ -142,14 +147,14 @@ internal sealed class KafkaApis(
         var streams = ProtocolOf("streams", FeatureLevels.StreamsVersionName);
         return
         [
-            new FindCoordinatorHandler(services.OffsetsTopic, services.TransactionTopic, services.ShareStateTopic, _metadata, _advertised),
+            new FindCoordinatorHandler(services.OffsetsTopic, services.TransactionTopic, _queues.StateTopic, _metadata, _advertised),
             new JoinGroupHandler(groups, runtime.Budgets.Waiting),
             new SyncGroupHandler(groups, runtime.Budgets.Waiting),
             new HeartbeatHandler(groups),
             new LeaveGroupHandler(groups),
             new ListGroupsHandler(groups),
             new DescribeGroupsHandler(groups),
-            new DeleteGroupsHandler(groups, replicas.Queues.Parts),
+            new DeleteGroupsHandler(groups, _queues.Parts),
             new ConsumerGroupHeartbeatHandler(groups, consumer),
             new ConsumerGroupDescribeHandler(groups, consumer),
             new StreamsGroupHeartbeatHandler(services.Topics, groups, streams),
@@ -163,16 +168,16 @@ internal sealed class KafkaApis(
 
     private IReadOnlyList<IApiHandler> OfQueues()
     {
-        var queues = replicas.Queues.Parts;
+        var queues = _queues.Parts;
         var share = ProtocolOf("share", FeatureLevels.ShareVersionName);
         return
         [
-            new ShareGroupHeartbeatHandler(queues.Groups, share, services.ShareStateTopic),
+            new ShareGroupHeartbeatHandler(queues.Groups, share, _queues.StateTopic),
             new ShareGroupDescribeHandler(queues.Groups, share),
-            new ShareFetchHandler(services.ShareSessions, share, _advertised),
-            new ShareAcknowledgeHandler(services.ShareSessions, share, _advertised),
+            new ShareFetchHandler(_queues.Sessions, share, _advertised),
+            new ShareAcknowledgeHandler(_queues.Sessions, share, _advertised),
             new DescribeShareGroupOffsetsHandler(queues, share, new EndOffsets(replicas.Partitions, queues.Services.Router), _metadata),
-            new AlterShareGroupOffsetsHandler(queues, share, services.ShareStateTopic, _metadata),
+            new AlterShareGroupOffsetsHandler(queues, share, _queues.StateTopic, _metadata),
             new DeleteShareGroupOffsetsHandler(queues, share, _metadata),
             .. ShareStateApis.Of(queues.Coordinator),
         ];

@@ -1,7 +1,6 @@
 using LogCluster.Broker.Metrics;
 using LogCluster.Broker.Parts;
 using LogCluster.Core;
-using LogCluster.DeliveryEngine.Routing;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
@@ -10,7 +9,6 @@ using LogCluster.Node.Partitions;
 using LogCluster.Node.Replication;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
-using LogCluster.Storage.Objects;
 using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker;
@@ -24,25 +22,18 @@ internal sealed partial class NodeReplicas : IDisposable
     private readonly NodeProbe _probe;
     private readonly ILogger _logger;
 
-    /// <summary>The components in dependency order. They stop in reverse order.</summary>
-    private readonly INodePart[] _parts;
+    private readonly NodeMaintenance _maintenance;
+    private Task? _stopped;
 
     /// <summary>The controller client that producer id allocation and replication share.</summary>
     private ControllerClient? _controller;
 
-    public NodeReplicas(
-        NodeRuntime runtime,
-        NodeStorage storage,
-        NodeConfig config,
-        NodeProbe probe,
-        BrokerMetrics? metrics,
-        (BucketSettings Settings, IObjectStore Store)? bucket,
-        Func<BucketAddress, IObjectStore> openStore
-    )
+    public NodeReplicas(NodeRuntime runtime, NodeStorage storage, NodeConfig config, NodeProbe probe, BrokerMetrics? metrics)
     {
         (_probe, _logger) = (probe, runtime.Logging.Of(LogArea.Storage));
         var self = storage.Meta.NodeId;
         var changed = new ChangedPartitions();
+        var rules = new ExtensionPoint<IRecordRules>();
         Live = new LiveConfig(self, config);
         storage.Cordon(config);
         Live.Changed += storage.Cordon;
@@ -52,7 +43,7 @@ internal sealed partial class NodeReplicas : IDisposable
             Live,
             storage.Directories,
             probe.Replication(Replication.ContextFor(changed.Note)),
-            InstructionReader.For
+            (topic, configs, owners) => rules.Required.RuleOf(topic, configs, owners)
         )
         {
             RoleChanged = Replication.OnRoleChanged,
@@ -62,18 +53,16 @@ internal sealed partial class NodeReplicas : IDisposable
             SetAside = LogOutdatedLogSetAside,
             DirectoryMissing = LogDirectoryMissing,
         };
-        var node = new PartEnvironment(self, config, Live, runtime, Partitions, Replication, probe, metrics);
-        Groups = new NodeGroups(node);
-        Transactions = new NodeTransactions(node, Groups.Coordinator);
-        Amqp = new NodeAmqp(node);
-        Queues = new NodeQueues(node, Groups.Coordinator, Transactions.ProducerIds, declarations: Amqp);
-        Exchanges = new NodeExchanges(node, Transactions.ProducerIds);
-        Tiering = bucket is var (place, store) ? new NodeTiering(node, place, store) : null;
-        Backup = new NodeBackup(node, openStore);
-        INodePart[] tiering = Tiering is null ? [] : [Tiering];
-        Schemas = new NodeSchemas(node);
-        _parts = [Groups, Transactions, Schemas, Queues, Exchanges, Amqp, .. tiering, Backup, new NodeMaintenance(node, changed, Live)];
+        Environment = new(self, config, Live, runtime, Partitions, Replication, probe, metrics, rules);
+        Groups = Parts.Add(new NodeGroups(Environment));
+        Transactions = Parts.Add(new NodeTransactions(Environment, Groups.Coordinator));
+        _maintenance = new(Environment, changed, Live);
     }
+
+    public PartEnvironment Environment { get; }
+
+    /// <summary>The coordinators, followed by the components of the modules.</summary>
+    public NodeParts Parts { get; } = new();
 
     public LiveConfig Live { get; }
 
@@ -85,29 +74,6 @@ internal sealed partial class NodeReplicas : IDisposable
 
     public NodeTransactions Transactions { get; }
 
-    public NodeQueues Queues { get; }
-
-    public NodeExchanges Exchanges { get; }
-
-    public NodeAmqp Amqp { get; }
-
-    public NodeBackup Backup { get; }
-
-    public NodeSchemas Schemas { get; }
-
-    /// <summary>The tiered storage component; null if the node has no object store.</summary>
-    public NodeTiering? Tiering { get; }
-
-    /// <summary>Returns the broker-wide problem of tiered storage, as a clause, or null.</summary>
-    public string? DescribeStoreProblem() =>
-        Tiering is null
-            ? NodeTiering.DescribeMissingStore(
-                Replication.Image,
-                Partitions.All.Select(replica => replica.TopicPartition.Topic),
-                Live.Current
-            )
-            : Tiering.Problem;
-
     /// <summary>Applies a metadata image to the partitions and all components. Called by the metadata loader.</summary>
     /// <param name="touched">The topics that changed since the last image.</param>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
@@ -115,9 +81,7 @@ internal sealed partial class NodeReplicas : IDisposable
         _probe.Published?.Invoke(image);
         Replication.Apply(image);
         Partitions.Apply(_probe.Seen(image), touched);
-        var coordinated = _probe.Coordinated(image);
-        foreach (var part in _parts)
-            part.Apply(coordinated, touched);
+        Parts.Apply(_probe.Coordinated(image), touched);
     }
 
     /// <summary>
@@ -133,16 +97,9 @@ internal sealed partial class NodeReplicas : IDisposable
     public void Start(ControllerClient controller)
     {
         _controller = controller;
-        foreach (var part in _parts)
-            part.Start(controller);
-        Replication.Start(Partitions, controller, recovered: () => Array.ForEach(_parts, part => part.OnLogRecovered()));
-    }
-
-    /// <inheritdoc cref="INodePart.DrainAsync"/>
-    public async Task DrainAsync()
-    {
-        foreach (var draining in Array.ConvertAll(_parts, part => part.DrainAsync()))
-            await draining;
+        Parts.Start(controller);
+        _maintenance.Start();
+        Replication.Start(Partitions, controller, recovered: Parts.OnLogRecovered);
     }
 
     /// <summary>Closes the partitions, and aborts requests that wait for coordinators, other brokers or the controller.</summary>
@@ -150,24 +107,25 @@ internal sealed partial class NodeReplicas : IDisposable
     {
         Partitions.Close();
         _controller?.Dispose();
-        foreach (var part in Enumerable.Reverse(_parts))
-            await part.AbortWaitsAsync();
+        await Parts.AbortWaitsAsync();
     }
 
     /// <summary>Stops replication and all parts, after which nothing writes to a log. No request may be in progress.</summary>
-    public async Task StopAsync()
+    public Task StopAsync() => _stopped ??= StopOnceAsync();
+
+    private async Task StopOnceAsync()
     {
         await Replication.StopAsync();
-        foreach (var part in Enumerable.Reverse(_parts))
-            await part.StopAsync();
+        await _maintenance.StopAsync();
+        await Parts.StopAsync();
         Dispose();
     }
 
     public void Dispose()
     {
         Replication.Dispose();
-        foreach (var part in _parts.OfType<IDisposable>())
-            part.Dispose();
+        Parts.Dispose();
+        _maintenance.Dispose();
     }
 
     [LoggerMessage(

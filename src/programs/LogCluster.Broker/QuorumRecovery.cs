@@ -108,7 +108,7 @@ public static class QuorumRecovery
 
     private static NodeSettings SettingsOf(NodeConfig config, string baseDirectory) =>
         config.Given.Any()
-            ? NodeSettings.From(config, baseDirectory)
+            ? NodeSettings.From(config, baseDirectory, NodeModules.Default.Listeners)
             : throw new BrokerConfigurationException("Specify the node's configuration file: logcluster recover-quorum server.properties.");
 
     private static IDisposable LockOwnDirectory(IDisk disk, NodeSettings settings, MetaProperties meta)

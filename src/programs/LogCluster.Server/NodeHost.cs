@@ -50,7 +50,7 @@ internal static class NodeHost
             {
                 Version = ServerVersion.Text,
                 Limits = SystemLimits.Claim(),
-                Installation = rabbit?.InstallationFor(config),
+                Modules = NodeModules.Create(rabbit?.InstallationFor(config)),
                 OpenS3 = static location => new S3Store(location),
             };
             var managed = new TaskCompletionSource();

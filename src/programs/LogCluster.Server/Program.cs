@@ -50,7 +50,7 @@ internal static class Program
         var config = Load(commandLine, dev, out fault);
         if (config is not null && dev is not null)
         {
-            dev = DevPorts.AddTo(dev, config, Console.Out);
+            dev = DevPorts.AddTo(dev, NodeModules.Default.Listeners, config, Console.Out);
             config = Load(commandLine, dev, out fault);
         }
 

@@ -94,15 +94,15 @@ internal sealed class ClusterSetup
         {
             ["node.id"] = $"{node.Id}",
             ["listeners"] = listeners,
-            ["amqp.listeners"] = $"CLIENT://{node.ForAmqp.Address}",
             ["advertised.listeners"] = listeners,
             ["controller.quorum.voters"] = string.Join(',', all.Select(voter => $"{voter.Id}@{voter.ForControllers.Address}")),
         };
-        if (node.ForContainers is var (kafka, amqp))
+        foreach (var (kind, (local, forContainers)) in node.Protocols)
+            settings[kind.Key] = $"CLIENT://{local.Address}" + (forContainers is null ? "" : $",CONTAINER://{forContainers.Address}");
+        if (node.ForContainers is { } kafka)
         {
             settings["listeners"] += $",CONTAINER://{kafka.Address}";
-            settings["advertised.listeners"] += $",CONTAINER://{AddressesForContainers(node).Kafka}";
-            settings["amqp.listeners"] += $",CONTAINER://{amqp.Address}";
+            settings["advertised.listeners"] += $",CONTAINER://{AddressForContainers(kafka)}";
         }
 
         foreach (var (key, value) in _options.Settings)
@@ -182,9 +182,9 @@ internal sealed class ClusterSetup
         return settings;
     }
 
-    public (PeerAddress Kafka, PeerAddress Amqp) AddressesForContainers(Machine node) =>
-        _options.HostForContainers is { } host && node.ForContainers is var (kafka, amqp)
-            ? (new(host, kafka.Address.Port), new(host, amqp.Address.Port))
+    public PeerAddress AddressForContainers(ReservedPort? port) =>
+        _options.HostForContainers is { } host && port is not null
+            ? new(host, port.Address.Port)
             : throw new InvalidOperationException("Set TestClusterOptions.HostForContainers, so that containers can reach the cluster.");
 
     public Uri AmqpUriOf(PeerAddress address, string? user)

@@ -1,3 +1,4 @@
+using LogCluster.Broker;
 using LogCluster.Testing.Machines;
 
 namespace LogCluster.Testing;
@@ -27,7 +28,7 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>The value for <c>bootstrap.servers</c> in a container. TLS and users are the same.</summary>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
     public string BootstrapServersForContainers =>
-        string.Join(',', _nodes.Select(node => _setup.AddressesForContainers(node.Machine).Kafka));
+        string.Join(',', _nodes.Select(node => _setup.AddressForContainers(node.Machine.ForContainers)));
 
     /// <summary>
     /// The value for <c>schema.registry.url</c>, which works while any node is killed. It has no TLS. Users authenticate with their
@@ -112,7 +113,8 @@ public sealed class TestCluster : IAsyncDisposable
     /// <param name="node">Null for the first node.</param>
     /// <returns>For example <c>amqp://guest:guest@127.0.0.1:40124</c>.</returns>
     /// <exception cref="ArgumentException">There is no such user.</exception>
-    public Uri AmqpUri(string? user = null, TestNode? node = null) => _setup.AmqpUriOf((node ?? _nodes[0]).Machine.ForAmqp.Address, user);
+    public Uri AmqpUri(string? user = null, TestNode? node = null) =>
+        _setup.AmqpUriOf((node ?? _nodes[0]).Machine.Protocols[FeatureCalls.AmqpListener].Local.Address, user);
 
     /// <summary>Like <see cref="AmqpUri"/>, for a client in a container.</summary>
     /// <param name="user">As for <see cref="AmqpUri"/>.</param>
@@ -121,7 +123,7 @@ public sealed class TestCluster : IAsyncDisposable
     /// <exception cref="ArgumentException">There is no such user.</exception>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
     public Uri AmqpUriForContainers(string? user = null, TestNode? node = null) =>
-        _setup.AmqpUriOf(_setup.AddressesForContainers((node ?? _nodes[0]).Machine).Amqp, user);
+        _setup.AmqpUriOf(_setup.AddressForContainers((node ?? _nodes[0]).Machine.Protocols[FeatureCalls.AmqpListener].ForContainers), user);
 
     /// <summary>Creates a topic. Without this call, the first producer creates it with one partition.</summary>
     /// <param name="name">The name of the topic.</param>

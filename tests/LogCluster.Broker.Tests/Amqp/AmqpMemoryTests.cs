@@ -185,7 +185,7 @@ public sealed class AmqpMemoryTests
             channel.Reject((await channel.GetAsync("scans"))!, requeue: false);
             await broker.Delay(Moment);
             Assert.Equal(0, await channel.CountAsync("a"));
-            Assert.InRange(broker.Node.Budgets.Queues.UsedBytes, 0, Large.Length);
+            Assert.InRange(broker.Node.Budgets!.Queues.UsedBytes, 0, Large.Length);
             budget.Release(budget.LimitBytes);
             await broker.Delay(Moment);
             foreach (var target in targets)
@@ -246,7 +246,7 @@ public sealed class AmqpMemoryTests
         {
             var client = await broker.OpenAmqpAsync();
             var address = await AskAsync(client, server);
-            var (output, buffer) = (broker.Node.Budgets!.AmqpDeliveries, broker.Node.Budgets.AmqpTemporary);
+            var (output, buffer) = (broker.Node.Budgets!.AmqpDeliveries, broker.Node.Budgets!.AmqpTemporary);
             output.Charge(output.LimitBytes);
             await server.FillAsync(address, Large, "second");
             Assert.Null(await client.NextAsync(10 * Moment));

@@ -27,7 +27,7 @@ public sealed class OutageTests
         Assert.InRange(cluster.ClientTime.GetElapsedTime(started).TotalSeconds, 0, 15);
         Assert.Equal(503, response.Status);
         Assert.Contains("A majority of the nodes may be down", Encoding.UTF8.GetString(response.Body.Span), StringComparison.Ordinal);
-        Assert.NotNull(cluster.Node(survivor).AmqpOutage);
+        Assert.NotNull(cluster.Node(survivor).AmqpOutage());
 
         cluster.Start(second);
         cluster.Run(() => cluster.Delay(TimeSpan.FromSeconds(20)));

@@ -1,4 +1,5 @@
 using LogCluster.Broker.Tests.Amqp;
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;
 using static LogCluster.Simulation.Amqp.Amqp10Client;
@@ -24,7 +25,7 @@ public sealed class FlowControlTests
                 ]);
                 await broker.Delay(Amqp10Nodes.Moment);
 
-                Assert.InRange(broker.Node.Budgets.AmqpObjects.UsedBytes - usedBytes, 50_000, 100_000);
+                Assert.InRange(broker.Node.Budgets!.AmqpObjects.UsedBytes - usedBytes, 50_000, 100_000);
             }
         );
 

@@ -1,5 +1,6 @@
 using LogCluster.Broker.Tests.Amqp;
 using LogCluster.Broker.Tests.Backups;
+using LogCluster.Broker.Tests.Support;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Simulation.Amqp;

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
@@ -83,7 +84,7 @@ public sealed class ExchangeCostTests : IDisposable
         AsyncLock.Releaser TakeLargeTurn()
         {
             AsyncLock.Releaser turn = default;
-            _node.Broker.Run(async () => turn = await _node.Broker.Node.Replicas!.Exchanges.Services.LargeTurns.AcquireAsync());
+            _node.Broker.Run(async () => turn = await _node.Broker.Node.Part<NodeExchanges>().Services.LargeTurns.AcquireAsync());
             return turn;
         }
     }

@@ -26,7 +26,7 @@ public sealed class RequestCostTests
     [Fact]
     public void The_largest_request_fits_the_budget_of_a_large_machine()
     {
-        var budgets = NodeBudgets.From(NodeConfig.Of(), memoryBytes: 64L << 30);
+        var budgets = new NodeBudgets(NodeConfig.Of(), heapBytes: 64L << 30);
         Assert.Equal(budgets.ClientRequests.LimitBytes, (long)budgets.RequestEntriesMax * BudgetedWait.PartitionBytes);
     }
 

@@ -23,7 +23,7 @@ public sealed class SeparateBudgetsTests
     public void The_configuration_sets_the_budgets_of_clients()
     {
         var config = NodeConfig.Of(("queued.max.request.bytes", "0"), ("logcluster.queued.max.response.bytes", "2000000"));
-        var budgets = NodeBudgets.From(config, memoryBytes: 400_000_000);
+        var budgets = new NodeBudgets(config, heapBytes: 400_000_000);
         Assert.Equal((100_000_000, 2_000_000), (budgets.ClientRequests.LimitBytes, budgets.ClientResponses.LimitBytes));
     }
 

@@ -1,3 +1,4 @@
+using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Queues;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
@@ -202,7 +203,12 @@ public sealed class SecondProtocolTests : IDisposable
     private void Connect() => _node.Broker.Run(async () => _channel = await SpeakTextAsync(_node.Broker.OpenChannelAsync(Port)));
 
     private static PeerAddress Serve(BrokerNode node, TimeProvider time, PeerAddress address) =>
-        node.Services!.Listeners.Listen(node.Addresses[0].Name, address, new TextProtocol(node.Services, time), "text");
+        node.Services!.Listeners.Listen(
+            node.Addresses[0].Name,
+            address,
+            new TextProtocol(node.Services, node.Part<NodeQueues>().Sessions, time),
+            "text"
+        );
 
     private static async Task<IFrameChannel> SpeakTextAsync(ValueTask<IFrameChannel> opening)
     {

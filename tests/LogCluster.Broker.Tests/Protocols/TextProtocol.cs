@@ -1,9 +1,11 @@
 using System.Buffers.Binary;
 using System.Text;
+using LogCluster.Broker.Parts;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
@@ -15,16 +17,16 @@ namespace LogCluster.Broker.Tests.Protocols;
 /// A second protocol that checks nothing itself. A frame is a line of text, such as "put orders hello". The reply is an error code, or
 /// "None" and what was read.
 /// </summary>
-internal sealed class TextProtocol(NodeServices node, TimeProvider time) : ISessionProtocol
+internal sealed class TextProtocol(NodeServices node, ShareSessions queues, TimeProvider time) : ISessionProtocol
 {
     public Framing Framing { get; } = new TextFraming();
 
     public bool PrecedesLogin(PooledBuffer frame) => frame.Span[5..].StartsWith("login "u8);
 
-    public IFrameSession Open(Connection connection) => new TextSession(node, time, connection);
+    public IFrameSession Open(Connection connection) => new TextSession(node, queues, time, connection);
 }
 
-internal sealed class TextSession(NodeServices node, TimeProvider time, Connection connection) : IFrameSession
+internal sealed class TextSession(NodeServices node, ShareSessions queues, TimeProvider time, Connection connection) : IFrameSession
 {
     private int _epoch;
 
@@ -87,7 +89,7 @@ internal sealed class TextSession(NodeServices node, TimeProvider time, Connecti
 
     private async Task<string> TakeAsync(Client client, string group, string topic)
     {
-        var (error, round) = node.ShareSessions.Begin(client, group, "text", _epoch);
+        var (error, round) = queues.Begin(client, group, "text", _epoch);
         if (round is null)
             return $"{error}";
         _epoch++;

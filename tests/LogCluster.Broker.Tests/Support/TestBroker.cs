@@ -17,7 +17,6 @@ internal sealed class TestBroker : IDisposable
 
     private static readonly TimeSpan Limit = TimeSpan.FromMinutes(30);
 
-    private readonly NodeConfig _config;
     private readonly SimulatedNode _machine;
     private readonly SimulatedNode _client;
     private readonly NodeMeters? _meters;
@@ -34,7 +33,7 @@ internal sealed class TestBroker : IDisposable
     public TestBroker(NodeMeters? meters, string[] portForwarders, params (string Key, string Value)[] config)
     {
         _meters = meters;
-        _config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), ("group.initial.rebalance.delay.ms", "0"), .. config]) with
+        Config = NodeConfig.Of([("log.initial.task.delay.ms", "3600000"), ("group.initial.rebalance.delay.ms", "0"), .. config]) with
         {
             PortForwarders = portForwarders,
         };
@@ -50,6 +49,12 @@ internal sealed class TestBroker : IDisposable
 
     /// <summary>Of the process, from the next <see cref="Start"/> on.</summary>
     public ProcessLimits Limits { get; set; } = new(MemoryBytes: 4L << 30, OpenFilesMax: int.MaxValue);
+
+    /// <summary>The settings for the next <see cref="Start"/>.</summary>
+    public NodeConfig Config { get; set; }
+
+    /// <summary>The features for the next <see cref="Start"/>.</summary>
+    public NodeModules Modules { get; set; } = NodeModules.Default;
 
     public SimulatedBucket Bucket => World.Bucket;
 
@@ -68,9 +73,10 @@ internal sealed class TestBroker : IDisposable
 
     public void Start()
     {
-        Node = new BrokerNode(_config, _machine.Disk, _machine.Network, _machine.Time, _machine.Random, new CollectedLog(1, Log), _meters)
+        Node = new BrokerNode(Config, _machine.Disk, _machine.Network, _machine.Time, _machine.Random, new CollectedLog(1, Log), _meters)
         {
             Limits = Limits,
+            Modules = Modules,
             OpenS3 = _ => Bucket.Open(_machine),
             Probe = ProbeOverride.Apply(
                 new NodeProbe

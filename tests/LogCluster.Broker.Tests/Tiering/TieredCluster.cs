@@ -1,4 +1,5 @@
 using System.Text;
+using LogCluster.Broker.Modules;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Metadata.Images;
@@ -105,7 +106,8 @@ internal static class TieredCluster
             await cluster.UntilAsync(() => nodes.All(node => cluster.LogOf(node).LocalStartOffset == 36));
         });
 
-    public static string StoreProblemOf(this TestCluster cluster, int node) => cluster.Node(node).Replicas!.DescribeStoreProblem() ?? "";
+    public static string StoreProblemOf(this TestCluster cluster, int node) =>
+        TieringModule.DescribeProblem(cluster.Node(node).Replicas!.Environment, cluster.Node(node).Replicas!.Parts) ?? "";
 
     /// <summary>Removes the objects of the oldest segments, as a lifecycle rule does.</summary>
     public static void Expire(this SimulatedBucket bucket, int segmentCount)

@@ -1,4 +1,5 @@
 using LogCluster.Broker.Parts;
+using LogCluster.Core.Buffers;
 using LogCluster.Simulation.Amqp.Fates;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Queues;
@@ -35,7 +36,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
     protected sealed override async Task RunAsync()
     {
         await RepeatAsync(channel => channel.Client.CloseAsync());
-        _standardBytes = Cluster.Ids.Max(id => Cluster[id].Budgets?.AmqpObjects.UsedBytes ?? 0);
+        _standardBytes = Cluster.Ids.Max(id => Cluster[id].Budgets?.All.FirstOrDefault(IsForObjects)?.UsedBytes ?? 0);
         await WorkAsync();
         await ExpectAsync(FindRemains);
     }
@@ -70,7 +71,7 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
             from id in Cluster.Ids
             let budgets = Cluster[id].Budgets!
             from budget in budgets.All
-            where budget.UsedBytes != (budget == budgets.AmqpObjects ? _standardBytes : 0)
+            where budget.UsedBytes != (IsForObjects(budget) ? _standardBytes : 0)
             select $"node {id} has {budget.UsedBytes} bytes in its budget for {budget.Name}, without clients and queues";
         var leases =
             from id in Cluster.Ids
@@ -79,4 +80,6 @@ internal abstract class AmqpApplication(ClusterWorkload workload) : AmqpActor(wo
             select $"node {id} has not released {bytes} bytes of message bodies";
         return Cluster.FindProblem() ?? remains.Concat(leases).FirstOrDefault();
     }
+
+    private static bool IsForObjects(MemoryBudget budget) => budget.Name == "AMQP objects";
 }

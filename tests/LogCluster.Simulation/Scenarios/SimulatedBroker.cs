@@ -1,4 +1,5 @@
 using LogCluster.Broker;
+using LogCluster.Broker.Modules;
 using LogCluster.Broker.Parts;
 using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
@@ -186,7 +187,8 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
         };
 
     /// <summary>A queue reads the log under the lock of its share partition.</summary>
-    private bool HoldsQueueLock() => _node?.Replicas?.Queues.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
+    private bool HoldsQueueLock() =>
+        _node?.Replicas?.Parts.Find<NodeQueues>()?.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
 
     /// <summary>
     /// From now on the node appends and serves records while it flushes the journal or a compacted segment. A stop, a failure or a

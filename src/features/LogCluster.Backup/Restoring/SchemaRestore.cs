@@ -79,7 +79,7 @@ internal sealed class SchemaRestore(BackupContext node, SavedSchemas saved)
 
     private static async Task LoadAsync(BackupContext node, RestorePlan plan, RestorePoint.SavedTopic topic, SavedSchemas schemas)
     {
-        var reader = new ExtentReader(plan.Archive, topic.Id, node.Runtime.Budgets.Backup);
+        var reader = new ExtentReader(plan.Archive, topic.Id, node.Memory);
         await foreach (var page in new ExtentIndex(plan.Archive, topic).ReadWholeAsync((_, cause) => OnDamage(cause)))
         {
             await foreach (var (_, batches, damage) in reader.ReadAsync(page.Where(extent => extent.Partition == 0)))

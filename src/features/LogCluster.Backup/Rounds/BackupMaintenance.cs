@@ -240,7 +240,7 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     {
         foreach (var topic in point.Topics.TakeWhile(_ => IsActive()))
         {
-            var repacker = new Repacker(epoch.Archive, topic, round, node.Runtime.Budgets.Backup, ThrottleAsync)
+            var repacker = new Repacker(epoch.Archive, topic, round, node.Memory, ThrottleAsync)
             {
                 PackBytesMax = PackScheduler.PackBytesOf(node),
             };

@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Coordinators.Transactions;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Exchanges;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Metadata.Configuration;
@@ -34,6 +35,10 @@ public sealed class BackupContext
     public required CoordinatorTopic OffsetsTopic { get; init; }
     public required CoordinatorTopic ShareStateTopic { get; init; }
     public required RepositoryCache Repositories { get; init; }
+
+    /// <summary>The pool for records being backed up or restored. When it is exhausted, the transfers take turns.</summary>
+    public required MemoryBudget Memory { get; init; }
+
     public required BackupFailpoints Failpoints { get; init; }
 
     /// <summary>Returns the queue service, and builds it on first use.</summary>

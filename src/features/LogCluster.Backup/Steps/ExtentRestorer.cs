@@ -17,11 +17,7 @@ internal sealed class ExtentRestorer(BackupContext node)
         var (response, startedAt, uncheckedBytes) = (new RestoreExtentsResponse(), node.Time.GetTimestamp(), SpaceCheckBytes);
         var logs = request.Partitions.ToDictionary(saved => saved.Index, saved => new LogRestorer(node, request.TargetId, saved));
         var previousEnds = logs.ToDictionary(log => log.Key, log => log.Value.EndOffset);
-        var reader = new ExtentReader(
-            new(node.Repositories.At(request.Address), request.BackupId),
-            request.SourceId,
-            node.Runtime.Budgets.Backup
-        );
+        var reader = new ExtentReader(new(node.Repositories.At(request.Address), request.BackupId), request.SourceId, node.Memory);
         await foreach (
             var (extent, batches, damage) in reader.ReadAsync(request.Extents.Where(one => one.EndOffset > previousEnds[one.Partition]))
         )

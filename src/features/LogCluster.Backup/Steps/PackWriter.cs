@@ -20,7 +20,7 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
     public static async Task<UploadPackResponse> CopyAsync(BackupContext node, UploadPackRequest request)
     {
         var response = new UploadPackResponse { TopicId = request.TopicId, Partitions = request.Partitions };
-        var budget = node.Runtime.Budgets.Backup;
+        var budget = node.Memory;
         await budget.AcquireAsync(request.BytesMax, cancellation: CancellationToken.None);
         using var writer = new PackWriter(node, new(request.BytesMax, budget));
         foreach (var saved in response.Partitions)
@@ -131,8 +131,8 @@ internal sealed class PackWriter(BackupContext node, PooledBuffer first) : IDisp
         if (slice.Length > _buffer.Length)
         {
             _buffer.Dispose();
-            _buffer = new(slice.Length, node.Runtime.Budgets.Backup);
-            node.Runtime.Budgets.Backup.Charge(slice.Length);
+            _buffer = new(slice.Length, node.Memory);
+            node.Memory.Charge(slice.Length);
         }
 
         var batches = _buffer.Span.Slice(_length, slice.Length);

@@ -78,7 +78,7 @@ internal sealed class Exchange
     {
         _partition = partition;
         _services = services;
-        var memory = services.Runtime.Budgets.Exchanges.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
+        var memory = services.Memory.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
         _context = new(partition.TopicPartition, store, instructions, memory, services.Time)
         {
             Failpoints = services.Failpoints,

@@ -78,6 +78,7 @@ internal sealed class ExchangeContext(
 }
 
 /// <summary>The parts of a node that its exchanges use. Thread-safe.</summary>
+/// <param name="Memory">For loaded exchanges, their changes and shipments. When it runs low, they take smaller steps.</param>
 public sealed record ExchangeServices(
     NodeRuntime Runtime,
     NodeReplication Replication,
@@ -85,6 +86,7 @@ public sealed record ExchangeServices(
     LogDirectorySet Directories,
     InternalProducer Producer,
     InternalConsumer Consumer,
+    MemoryBudget Memory,
     ExchangeFailpoints Failpoints
 )
 {
@@ -92,13 +94,13 @@ public sealed record ExchangeServices(
 
     /// <summary>The decoded pages and indexes of all stores.</summary>
     public BudgetedCache<(BlobLog, long), object> Cache { get; } =
-        new(Runtime.Budgets.Exchanges, Math.Min(CacheBytesMax, Runtime.Budgets.Exchanges.LimitBytes / 4), Runtime.Time);
+        new(Memory, Math.Min(CacheBytesMax, Memory.LimitBytes / 4), Runtime.Time);
 
     public BurstLimiter Pace { get; } = new();
 
     public RoutingThrottle Throttle { get; } = new(Runtime.Time);
 
-    internal LargeShipments LargeShipments { get; } = new(Runtime.Budgets.Exchanges.LimitBytes / 8, Runtime.Time);
+    internal LargeShipments LargeShipments { get; } = new(Memory.LimitBytes / 8, Runtime.Time);
 
     /// <summary>Serializes the turns that may handle a large message, because each makes several copies that no budget counts.</summary>
     internal AsyncLock LargeTurns { get; } = new();

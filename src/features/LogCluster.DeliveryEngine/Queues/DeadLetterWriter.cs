@@ -242,7 +242,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         var name = Topic;
         if (name.Length == 0 || services.Image.FindTopic(name) is not null || FaultOfName(name) is not null)
             return;
-        if (!services.Config.ErrorsDeadletterqueueAutoCreateTopicsEnable || services.Topics is not { } topics)
+        if (!services.Config.ErrorsDeadletterqueueAutoCreateTopicsEnable)
             return;
         var topic = TopicCreator.WithDefaults(name);
         topic.Configs.Add(new() { Name = EnableKey, Value = "true" });
@@ -250,7 +250,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         var source = services.Image.ConfigsOf(ConfigResource.Topic(queue.Source.TopicPartition.Topic));
         foreach (var (key, value) in source.Where(setting => setting.Key is "flush.policy" or "flush.messages"))
             topic.Configs.Add(new() { Name = key, Value = value });
-        await topics.TryCreateAsync(topic, Owner);
+        await services.Topics.TryCreateAsync(topic, Owner);
     }
 
     /// <summary>One record for each letter. It only points to its origin if that is gone, refused, or not to be copied.</summary>

@@ -1,6 +1,7 @@
 using LogCluster.Coordinators.Groups.Share;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
@@ -91,6 +92,7 @@ public sealed partial class QueueGroup(string id, QueueServices services) : IQue
 
 /// <summary>The parts of a node that its queues use. Thread-safe.</summary>
 /// <param name="Router">For calls that may be slow, which must not delay the writes of states.</param>
+/// <param name="Memory">For loaded queues, their open records and unpacked batches. When it runs low, they read less ahead.</param>
 public sealed record QueueServices(
     NodeId Self,
     NodeRuntime Runtime,
@@ -100,14 +102,17 @@ public sealed record QueueServices(
     ShareGroupService Groups,
     InternalProducer Producer,
     LeaderRouter Router,
-    IQueueDeclarations Declarations,
+    TopicService Topics,
+    MemoryBudget Memory,
     QueueFailpoints Failpoints
 )
 {
-    public BatchExcerpts Excerpts { get; } = new(Runtime.Budgets.Queues, Runtime.Time);
+    public BatchExcerpts Excerpts { get; } = new(Memory, Runtime.Time);
 
-    /// <summary>Creates dead-letter topics; null until the broker can reach a controller.</summary>
-    public TopicService? Topics { get; set; }
+    /// <summary>Supplies <see cref="Declarations"/>. The queue service registers it, because it depends on these services.</summary>
+    public ExtensionPoint<IQueueDeclarations> DeclarationSource { get; } = new();
+
+    public IQueueDeclarations Declarations => DeclarationSource.Required;
 
     /// <summary>Counts how records end; null on a node that measures nothing.</summary>
     public QueueMetrics? Metrics { get; set; }

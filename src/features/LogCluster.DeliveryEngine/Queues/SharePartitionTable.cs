@@ -91,7 +91,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
             else if (configuration != seen)
                 All.ForEach(queue => queue.FollowSettings());
             seen = configuration;
-            var shortages = services.Runtime.Budgets.Queues.ShortageCount;
+            var shortages = services.Memory.ShortageCount;
             if (shortages > seenShortages)
                 All.FindAll(queue => queue.HasSurplus).ForEach(queue => queue.Wake());
             seenShortages = shortages;

@@ -11,30 +11,22 @@ using LogCluster.Records;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>Sends the batches of a shipper through a <see cref="ProduceRouter"/>. Thread-safe.</summary>
-public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, NodeReplication replication, NodeRuntime runtime)
-    : IInternalProducer
+public sealed class InternalProducer(
+    ProduceRouter writes,
+    OwnerGuard owners,
+    ProducerIdPool ids,
+    NodeReplication replication,
+    NodeRuntime runtime
+) : IInternalProducer
 {
     private const int RetryPauseMs = 200;
 
-    private ProduceRouter? _writes;
-
     /// <summary>The guards for the work that comes before a write.</summary>
-    public OwnerGuard Owners
-    {
-        get => field ?? throw NotOpen();
-        private set;
-    }
+    public OwnerGuard Owners => owners;
 
     public MetadataImage Image => replication.Image;
 
     public RunningShippers Shippers { get; } = new(runtime.Time);
-
-    /// <summary>The guards are of a later stage of the start. Call this before the first metadata arrives.</summary>
-    public void Open(Func<LeaderRouter, ProduceRouter> writesOver, OwnerGuard owners)
-    {
-        _writes = writesOver(router);
-        Owners = owners;
-    }
 
     public async Task<long?> TryBeginAsync()
     {
@@ -48,15 +40,12 @@ public sealed class InternalProducer(LeaderRouter router, ProducerIdPool ids, No
     {
         if (Image.FindTopic(topicId) is not { } topic)
             return ErrorCode.UnknownTopicId;
-        var writes = _writes ?? throw NotOpen();
         // Pooled, because a large array for each batch would cause full collections, which stop the whole node.
         using var builder = BuilderOf(batch);
         var routed = new RoutedBatch(topic, batch.Partition, builder.Build(), attempt.IsAbandoned, attempt.IsRetry);
         var written = await (attempt.Owner is { } owner ? writes.WriteAsync(owner, routed) : writes.WriteAsNodeAsync(routed));
         return written.Error;
     }
-
-    private static InvalidOperationException NotOpen() => new("The node has no services for records yet.");
 
     private RecordBatchBuilder BuilderOf(OutgoingBatch batch)
     {

@@ -507,7 +507,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             return;
         const int BudgetParts = 64;
         var bytes = Math.Clamp(
-            Math.Min(Node.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
+            Math.Min(Node.Runtime.Budgets.ClientResponses.FreeBytes / BudgetParts, Node.Quotas.FetchBytesMax(session.Client)),
             1,
             Math.Clamp(session.OutboundLimiter.CreditBytes, 1, CreditBytesMax)
         );

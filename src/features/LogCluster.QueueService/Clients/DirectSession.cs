@@ -198,7 +198,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
         var node = frontend.Node;
         if (!hasEveryPermission)
             new VirtualHostPermissions(frontend, caller).Require(virtualHost);
-        return new(caller, node.Budgets.ClientLimits(node.Config), node.Time, node.Report);
+        return new(caller, node.Runtime.Budgets.ClientLimits(node.Config), node.Time, node.Report);
     }
 
     private async Task RunAsync(Func<DirectSession, Task> work)

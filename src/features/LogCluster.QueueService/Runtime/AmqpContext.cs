@@ -97,7 +97,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
 
     public TimeProvider Time => runtime.Time;
 
-    public NodeBudgets Budgets => runtime.Budgets;
+    public required AmqpBudgets Budgets { get; init; }
 
     public long MonotonicMs => Time.MonotonicMs();
 

@@ -1,5 +1,6 @@
 using LogCluster.Coordinators.Groups;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
@@ -34,6 +35,9 @@ public sealed record RegistryContext(
     bool IsOnlyNode
 )
 {
+    /// <summary>The pool for registered schemas and their parsed forms. When it is exhausted, new registrations are rejected.</summary>
+    public required MemoryBudget Memory { get; init; }
+
     public RegistryFailpoints Failpoints { get; init; } = RegistryFailpoints.None;
 
     internal static TopicPartition Source => new(RegistryCall.Topic, 0);

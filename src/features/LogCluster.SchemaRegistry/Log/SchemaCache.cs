@@ -16,7 +16,7 @@ internal sealed partial class SchemaCache(RegistryContext node)
     /// <summary>The minimum interval between background refreshes, through which deletions reach readers of the cached state.</summary>
     private const int RecentMs = 1_000;
 
-    private readonly MemoryCharge _memory = new(node.Runtime.Budgets.Schemas);
+    private readonly MemoryCharge _memory = new(node.Memory);
     private int _isRenewing;
     private long _refreshedMs;
     private StateBuilder _builder = new();

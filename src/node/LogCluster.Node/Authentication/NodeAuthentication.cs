@@ -198,7 +198,7 @@ public sealed class NodeAuthentication
         }
 
         var open = node
-            .AllListeners.Concat(node.AmqpListeners)
+            .AllListeners.Concat(node.ProtocolListeners.Select(listener => listener.Spec))
             .Where(own => !ListenerSpec.IsLoopback(own.Address.Host) && _listeners[own.Name] is not { AdmitsStrangers: false });
         if (string.Join(", ", open.Select(own => $"{own.Name}://{own.Address}").Concat(UnguardedHttp())) is { Length: > 0 } names)
             _logger.LogListenersOpen(names);

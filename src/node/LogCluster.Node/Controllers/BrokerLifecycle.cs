@@ -307,7 +307,7 @@ public sealed record BrokerIdentity(
     string? Rack,
     long PreviousEpoch,
     TimeSpan HeartbeatInterval,
-    bool RunsSchemaRegistry
+    bool RunsSchemaRegistry = false
 )
 {
     private IEnumerable<(string Name, short Min, short Max)> Features =>

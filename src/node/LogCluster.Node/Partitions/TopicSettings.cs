@@ -139,3 +139,10 @@ public static class TopicSettings
 
 /// <summary>Returns the validation rule for a topic's records, such as valid headers for an exchange; null if there is none.</summary>
 public delegate IRecordRule? RecordRuleOf(TopicImage topic, TopicConfigs configs, OwnerImage owners);
+
+/// <summary>Lets a feature validate the records of its topics before a leader appends them. Thread-safe.</summary>
+public interface IRecordRules
+{
+    /// <inheritdoc cref="RecordRuleOf"/>
+    IRecordRule? RuleOf(TopicImage topic, TopicConfigs configs, OwnerImage owners);
+}

@@ -9,8 +9,7 @@ namespace LogCluster.Node.Records;
 /// Blocks publishers before the disk is full if their messages must be forwarded. Forwarding writes a message again, so a backlog that
 /// filled the disk could never drain. Large AMQP messages are blocked too, so that small messages continue. Thread-safe.
 /// </summary>
-/// <param name="pendingBytesOf">Returns the bytes waiting in an exchange partition; 0 for any other partition.</param>
-public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partition, long> pendingBytesOf, ILogger logger)
+public sealed partial class DiskHeadroom(PartitionTable partitions, ExtensionPoint<IForwardingBacklog> backlog, ILogger logger)
 {
     /// <summary>
     /// The number of copies to reserve space for. A due message is written twice to its exchange's store, then to the delay queue, and then
@@ -24,7 +23,7 @@ public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partiti
         if (!partition.IsLeader)
             return true;
         var directory = partitions.Directories.Of(partition.Log);
-        if (!directory.LacksHeadroom(CopiesOfPending * pendingBytesOf(partition)))
+        if (!directory.LacksHeadroom(CopiesOfPending * backlog.Required.PendingBytesOf(partition)))
             return true;
         LogHeadroomReached(logger, partition.TopicPartition, directory.Path);
         return false;
@@ -37,4 +36,11 @@ public sealed partial class DiskHeadroom(PartitionTable partitions, Func<Partiti
             + "messages and forwarding"
     )]
     private static partial void LogHeadroomReached(ILogger logger, TopicPartition partition, string directory);
+}
+
+/// <summary>Reports the messages that the node must still write to other topics. Thread-safe.</summary>
+public interface IForwardingBacklog
+{
+    /// <summary>Returns the bytes waiting in an exchange partition; 0 for any other partition.</summary>
+    long PendingBytesOf(Partition partition);
 }

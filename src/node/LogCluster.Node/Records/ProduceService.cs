@@ -32,7 +32,7 @@ public sealed class ProduceService(
     ProducerLimits limits,
     DiskHeadroom headroom,
     LiveConfig config,
-    ISchemaGuard schemas
+    ExtensionPoint<ISchemaGuard> schemas
 )
 {
     /// <summary>The longest wait that reserves no memory from the budget. It equals the default request timeout of clients.</summary>
@@ -138,7 +138,7 @@ public sealed class ProduceService(
 
     private async ValueTask RefreshAndAppendAsync(ProduceCall call, ProducedTransaction? transaction)
     {
-        call.HasFreshSchemas = await schemas.TryRefreshAsync();
+        call.HasFreshSchemas = await schemas.Required.TryRefreshAsync();
         await AppendAllAsync(call, transaction);
     }
 
@@ -164,13 +164,13 @@ public sealed class ProduceService(
         foreach (var batch in call.Batches.Where(batch => !batch.HasResult))
         {
             while (
-                !await schemas.RunInTurnAsync(call.User ?? Principal.Anonymous, () =>
+                !await schemas.Required.RunInTurnAsync(call.User ?? Principal.Anonymous, () =>
                     TryAppend(call, batch, node.Partitions.Find(batch.Topic, batch.Partition), transaction)
                 )
             )
             {
                 if (batch.PausedCheck is null)
-                    call.HasFreshSchemas = await schemas.TryRefreshAsync();
+                    call.HasFreshSchemas = await schemas.Required.TryRefreshAsync();
             }
         }
     }
@@ -227,7 +227,7 @@ public sealed class ProduceService(
             return ProduceResult.Refused(partition.IsLeader ? ErrorCode.UnknownProducerId : ErrorCode.NotLeaderOrFollower);
         var verification = transaction?.VerificationOf(partition.TopicPartition);
         var check = partition.Settings.Schemas is { } demand
-            ? batch.PausedCheck ?? schemas.CheckFor(topic, demand, call.Writer.Author)
+            ? batch.PausedCheck ?? schemas.Required.CheckFor(topic, demand, call.Writer.Author)
             : null;
         // Only this call uses the memory of the batch: the log patches offsets into it and writes it.
         var result = verification is { Error: not ErrorCode.None } refused

@@ -35,8 +35,8 @@ public sealed record NodeSettings(
     /// <summary>The listener on which brokers reach each other.</summary>
     public string InterBrokerListener { get; private init; } = "";
 
-    /// <summary>The AMQP listeners. Each is named after a Kafka listener, whose TLS settings and users it shares.</summary>
-    public IReadOnlyList<ListenerSpec> AmqpListeners { get; private init; } = [];
+    /// <summary>The listeners of other protocols. Each is named after a Kafka listener, whose TLS settings and users it shares.</summary>
+    public IReadOnlyList<(ListenerKind Kind, ListenerSpec Spec)> ProtocolListeners { get; private init; } = [];
 
     public GatewaySettings Gateway { get; private init; } = GatewaySettings.None;
 
@@ -69,6 +69,12 @@ public sealed record NodeSettings(
     public SecurityProtocol ProtocolOf(string listener) => Protocols.GetValueOrDefault(listener, SecurityProtocol.Plaintext);
 
     public IEnumerable<ListenerSpec> AllListeners => Listeners.Concat(ControllerListeners);
+
+    /// <summary>Returns the configured listeners of one protocol; none on a controller-only node.</summary>
+    public IEnumerable<ListenerSpec> ListenersOf(ListenerKind kind) =>
+        from listener in ProtocolListeners
+        where listener.Kind == kind
+        select listener.Spec;
 
     /// <summary>The addresses that this broker registers.</summary>
     public IReadOnlyList<BrokerEndpoint> BrokerEndpoints =>
@@ -161,7 +167,8 @@ public sealed record NodeSettings(
         Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory, baseDirectory));
 
     /// <summary>Parses and validates a node's settings. Throws <see cref="BrokerConfigurationException"/> if they are invalid.</summary>
-    public static NodeSettings From(NodeConfig config, string baseDirectory)
+    /// <param name="kinds">The listener kinds of the node's modules.</param>
+    public static NodeSettings From(NodeConfig config, string baseDirectory, params IEnumerable<ListenerKind> kinds)
     {
         var roles = config.ProcessRoles;
         var (isBroker, isController) = (
@@ -199,7 +206,10 @@ public sealed record NodeSettings(
         )
         {
             KeepsMetadataApart = isApart,
-            AmqpListeners = isBroker ? ParseAmqpListeners(config, listeners) : [],
+            ProtocolListeners =
+            [
+                .. from kind in kinds where isBroker && !kind.IsHttp from spec in Parse(config, kind, listeners) select (kind, spec),
+            ],
             Protocols = ListenerRules.ReadProtocols(config),
             HostName = config.HostName,
             PortForwarders = config.PortForwarders,
@@ -214,13 +224,13 @@ public sealed record NodeSettings(
         return isBroker ? settings with { Gateway = GatewaySettings.From(config, settings) } : settings;
     }
 
-    private static IReadOnlyList<ListenerSpec> ParseAmqpListeners(NodeConfig config, List<ListenerSpec> listeners)
+    private static IReadOnlyList<ListenerSpec> Parse(NodeConfig config, ListenerKind kind, List<ListenerSpec> listeners)
     {
         var names = listeners.ConvertAll(listener => listener.Name);
-        var specs = Parse(config, "amqp.listeners");
+        var specs = Parse(config, kind.Key);
         if (specs.FirstOrDefault(spec => !names.Contains(spec.Name)) is { } unknown)
             throw new BrokerConfigurationException(
-                $"amqp.listeners has the name {unknown.Name}, but must name the listener whose TLS and users it shares: "
+                $"{kind.Key} has the name {unknown.Name}, but must name the listener whose TLS and users it shares: "
                     + $"{string.Join(" or ", names)}."
             );
         return specs;

@@ -11,8 +11,8 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Broker.Parts;
 
 /// <summary>
-/// The lifecycle of a node component that works on partitions, such as a coordinator. <see cref="NodeReplicas"/> owns all components, and
-/// calls these methods in the order of their declaration.
+/// The lifecycle of a node component that works on partitions, such as a coordinator. <c>NodeReplicas</c> owns all components, and
+/// calls these methods in the order of their declaration. After a failed startup, it also stops components that never started.
 /// </summary>
 internal interface INodePart
 {
@@ -22,8 +22,16 @@ internal interface INodePart
     /// <param name="touched">The topics that changed since the last image.</param>
     void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) { }
 
+    /// <summary>
+    /// Throws <see cref="BrokerConfigurationException"/> if the broker must not start with its settings and the cluster's metadata.
+    /// </summary>
+    void CheckMetadata() { }
+
     /// <summary>Starts the component once the broker is registered.</summary>
     void Start(ControllerClient controller) { }
+
+    /// <summary>Completes the startup once the broker is unfenced. The listeners of the component's module open afterwards.</summary>
+    Task OnUnfencedAsync(CancellationToken stop) => Task.CompletedTask;
 
     /// <summary>Called when a log has been created after an earlier attempt failed.</summary>
     void OnLogRecovered() { }
@@ -51,5 +59,6 @@ internal sealed record PartEnvironment(
     PartitionTable Partitions,
     NodeReplication Replication,
     NodeProbe Probe,
-    BrokerMetrics? Metrics
+    BrokerMetrics? Metrics,
+    ExtensionPoint<IRecordRules> RecordRules
 );

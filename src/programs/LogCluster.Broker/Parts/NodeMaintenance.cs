@@ -1,4 +1,3 @@
-using LogCluster.Node.Controllers;
 using LogCluster.Node.Logging;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Runtime;
@@ -7,7 +6,7 @@ using LogCluster.Node.Settings;
 namespace LogCluster.Broker.Parts;
 
 /// <summary>Runs a node's background log maintenance: retention, checkpoints, compaction and corruption scans.</summary>
-internal sealed class NodeMaintenance : INodePart, IDisposable
+internal sealed class NodeMaintenance : IDisposable
 {
     private readonly BackgroundLoops _loops;
     private readonly LogMaintenance _maintenance;
@@ -29,7 +28,7 @@ internal sealed class NodeMaintenance : INodePart, IDisposable
         node.Metrics?.Observe(_cleaner);
     }
 
-    public void Start(ControllerClient controller)
+    public void Start()
     {
         _maintenance.Start(_loops);
         _cleaner.Start();

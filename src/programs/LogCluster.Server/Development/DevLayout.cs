@@ -1,21 +1,15 @@
-using LogCluster.Rules;
-using LogCluster.Server.Http;
-
 namespace LogCluster.Server.Development;
 
 /// <summary>The ports and directories of the nodes of <c>logcluster dev</c>. Their ids start at 1, and all listen on loopback.</summary>
 /// <param name="Port">The port for clients of node 1. The other nodes have the next ones.</param>
-internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? GivenDirectory = null)
+internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.DefaultPort, string? GivenDirectory = null)
 {
     /// <summary>The most nodes that <c>logcluster dev</c> starts. Each node is a voter, and a larger quorum only gets slower.</summary>
     public const int NodeCountMax = 9;
 
     public const int ControllerPortOffset = 100;
     public const int ConsolePortOffset = 200;
-    public const int AmqpPortOffset = 5672 - 9092;
-    public const int ManagementPortOffset = 15672 - 9092;
-    public const int RegistryPortOffset = 8081 - 9092;
-    public const string AmqpKey = "amqp.listeners";
+    public const int DefaultPort = 9092;
     public const int PortMax = ushort.MaxValue - ConsolePortOffset - NodeCountMax;
 
     public string Directory => Path.GetFullPath(GivenDirectory ?? (NodeCount == 1 ? "data" : "data/cluster"));
@@ -42,46 +36,16 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     /// <summary>The settings that override the user's, because nodes cannot share them.</summary>
     public string[] OverridesOf(int id) =>
-        [
-            .. Moved("logcluster.http.listener", HttpListener, id),
-            .. Moved(AmqpKey, AmqpListener, id),
-            .. Moved(ManagementPort.ListenerKey, ManagementListener, id),
-            .. Moved(RegistryCall.ListenerKey, RegistryListener, id),
-        ];
+        [.. Moved("logcluster.http.listener", HttpListener, id), .. GivenListeners.SelectMany(given => Moved(given.Key, given.Value, id))];
 
-    /// <summary><c>amqp.listeners</c> as the user gave it. It moves like <see cref="HttpListener"/>.</summary>
-    public string? AmqpListener { get; init; }
+    /// <summary>The module listeners that the user has configured. They move like <see cref="HttpListener"/>.</summary>
+    public IReadOnlyList<(string Key, string? Value)> GivenListeners { get; init; } = [];
 
-    /// <summary>The port of the first node's usual AMQP listener; null if it follows <see cref="Port"/>.</summary>
-    public int? GivenAmqpPort { get; init; }
+    /// <summary>The other module listeners, on their default ports.</summary>
+    public IReadOnlyList<DevListener> Listeners { get; init; } = [];
 
-    /// <summary>The nodes that have the usual AMQP listener.</summary>
-    public IReadOnlyList<int> AmqpIds { get; init; } = [];
-
-    /// <summary>The same two for the management API.</summary>
-    public string? ManagementListener { get; init; }
-
-    public IReadOnlyList<int> ManagementIds { get; init; } = [];
-
-    /// <summary>The same two for the schema registry.</summary>
-    public string? RegistryListener { get; init; }
-
-    public IReadOnlyList<int> RegistryIds { get; init; } = [];
-
-    private string Addresses => ConsoleAdvice + AmqpAdvice + ManagementAdvice + RegistryAdvice;
-
-    private string RegistryAdvice =>
-        RegistryIds is [var first, ..] ? $"The schema registry is at http://localhost:{RegistryPortOf(first)}\n" : "";
-
-    private string ManagementAdvice =>
-        ManagementIds is [var first, ..]
-            ? $"The RabbitMQ management API is at http://localhost:{ManagementPortOf(first)}/api/overview\n"
-            : "";
-
-    private string AmqpAdvice =>
-        AmqpIds is [var first, ..]
-            ? $"RabbitMQ clients connect to amqp://{(HasRabbitLogins ? "USER:PASSWORD" : "guest:guest")}@localhost:{AmqpPortOf(first)}\n"
-            : "";
+    private string Addresses =>
+        ConsoleAdvice + string.Concat(Listeners.Select(listener => listener.Advice(HasRabbitLogins ? "USER:PASSWORD" : "guest:guest")));
 
     /// <summary>False if the user has chosen another listener for the console, or none.</summary>
     public bool HasUsualConsole { get; init; } = true;
@@ -94,36 +58,20 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     public string AddressOf(int id) => $"127.0.0.1:{Port + id - 1}";
 
-    public int AmqpPortOf(int id) => (GivenAmqpPort ?? Port + AmqpPortOffset) + id - 1;
-
-    public int ManagementPortOf(int id) => Port + ManagementPortOffset + id - 1;
-
-    public int RegistryPortOf(int id) => Port + RegistryPortOffset + id - 1;
-
     public string LogOf(int id) => Path.Combine(Directory, $"{id}.log");
 
     /// <summary>Returns the settings of one node, each as NAME=VALUE.</summary>
     public string[] SettingsOf(int id)
     {
         if (NodeCount == 1)
-            return
-            [
-                $"listeners=PLAINTEXT://{AddressOf(id)}",
-                $"log.dirs={Directory}",
-                ConsoleOf(id),
-                .. AmqpOf(id),
-                .. ManagementOf(id),
-                .. RegistryOf(id),
-            ];
+            return [$"listeners=PLAINTEXT://{AddressOf(id)}", $"log.dirs={Directory}", ConsoleOf(id), .. ListenersOf(id)];
         var replicas = Math.Min(NodeCount, 3);
         return
         [
             $"node.id={id}",
             $"log.dirs={DataOf(id)}",
             ConsoleOf(id),
-            .. AmqpOf(id),
-            .. ManagementOf(id),
-            .. RegistryOf(id),
+            .. ListenersOf(id),
             $"listeners=PLAINTEXT://{AddressOf(id)},CONTROLLER://{ControllerOf(id)}",
             "controller.listener.names=CONTROLLER",
             $"controller.quorum.bootstrap.servers={string.Join(',', Ids.Select(ControllerOf))}",
@@ -149,14 +97,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = 9092, string? Giv
 
     private string ConsoleOf(int id) => $"logcluster.console.listener=localhost:{Port + ConsolePortOffset + id - 1}";
 
-    private string[] AmqpOf(int id) => AmqpIds.Contains(id) ? [$"{AmqpKey}=PLAINTEXT://localhost:{AmqpPortOf(id)}"] : [];
-
-    private string[] ManagementOf(int id) =>
-        ManagementIds.Contains(id) ? [$"{ManagementPort.ListenerKey}=localhost:{ManagementPortOf(id)}"] : [];
-
-    /// <summary>Any node may lead the schemas, so one whose port is taken gets a free one.</summary>
-    private string[] RegistryOf(int id) =>
-        RegistryIds is [] ? [] : [$"{RegistryCall.ListenerKey}=localhost:{(RegistryIds.Contains(id) ? RegistryPortOf(id) : 0)}"];
+    private IEnumerable<string> ListenersOf(int id) => Listeners.Select(listener => listener.SettingOf(id)).OfType<string>();
 
     private static string[] Moved(string key, string? listener, int id) =>
         listener?.LastIndexOf(':') is >= 0 and int colon && ushort.TryParse(listener.AsSpan(colon + 1), out var port) && port > 0

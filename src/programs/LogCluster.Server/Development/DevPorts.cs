@@ -2,43 +2,33 @@ using System.Globalization;
 using System.Net.Sockets;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
-using LogCluster.Rules;
-using LogCluster.Server.Http;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Server.Development;
 
-/// <summary>
-/// Gives <c>logcluster dev</c> AMQP, its management API and the schema registry, unless the user has other plans or a port is taken.
-/// </summary>
+/// <summary>Adds the listeners of all modules to <c>logcluster dev</c>, unless the user configures them or a port is in use.</summary>
 internal static class DevPorts
 {
-    public static DevLayout AddTo(DevLayout layout, NodeConfig config, TextWriter warnings)
+    public static DevLayout AddTo(DevLayout layout, IReadOnlyList<ListenerKind> kinds, NodeConfig config, TextWriter warnings)
     {
-        if (ushort.TryParse(Environment.GetEnvironmentVariable("RABBITMQ_NODE_PORT"), CultureInfo.InvariantCulture, out var port))
-            layout = layout with { GivenAmqpPort = port };
-        if (config.IsGiven(DevLayout.AmqpKey))
-            layout = layout with { AmqpListener = config.Text(DevLayout.AmqpKey) };
-        else if (config.List("listeners").Any(listener => listener.StartsWith("PLAINTEXT:", StringComparison.Ordinal)))
-            layout = layout with { AmqpIds = WithFreePort(layout.Ids, layout.AmqpPortOf, "AMQP clients", warnings) };
-        layout = config.IsGiven(RegistryCall.ListenerKey)
-            ? layout with
-            {
-                RegistryListener = config.SchemaRegistryListener,
-            }
-            : layout with
-            {
-                RegistryIds = WithFreePort(layout.Ids, layout.RegistryPortOf, "schema registry", warnings),
-            };
-        return config.IsGiven(ManagementPort.ListenerKey)
-            ? layout with
-            {
-                ManagementListener = config.AmqpManagementListener,
-            }
-            : layout with
-            {
-                ManagementIds = WithFreePort(layout.AmqpIds, layout.ManagementPortOf, "management API", warnings),
-            };
+        var hasPlaintext = config.List("listeners").Any(listener => listener.StartsWith("PLAINTEXT:", StringComparison.Ordinal));
+        var listeners = new List<DevListener>();
+        foreach (var kind in kinds.Where(kind => !config.IsGiven(kind.Key) && (kind.IsHttp || hasPlaintext)))
+        {
+            var ids = kind.Requires is null ? layout.Ids : listeners.Find(other => other.Kind == kind.Requires)?.Ids ?? [];
+            var listener = new DevListener(kind, FirstPortOf(kind, layout), Ids: []);
+            listeners.Add(listener with { Ids = WithFreePort(ids, listener.PortOf, kind.Purpose, warnings) });
+        }
+
+        var given = kinds.Select(kind => kind.Key).Where(config.IsGiven);
+        return layout with { Listeners = listeners, GivenListeners = [.. given.Select(key => (key, config.Text(key)))] };
     }
+
+    private static int FirstPortOf(ListenerKind kind, DevLayout layout) =>
+        kind.PortVariable is { } name
+        && ushort.TryParse(Environment.GetEnvironmentVariable(name), CultureInfo.InvariantCulture, out var port)
+            ? port
+            : kind.DefaultPort + layout.Port - DevLayout.DefaultPort;
 
     private static List<int> WithFreePort(IEnumerable<int> ids, Func<int, int> portOf, string service, TextWriter warnings)
     {

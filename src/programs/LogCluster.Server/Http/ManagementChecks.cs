@@ -50,8 +50,8 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
             ["ready-to-serve-clients"] =>
             [
                 .. node.ReasonsNotReady,
-                .. Unless(node.AmqpAddresses.Count > 0, NoListener),
-                .. node.AmqpOutage is { } outage ? [outage] : Array.Empty<string>(),
+                .. Unless(node.AmqpAddresses().Count > 0, NoListener),
+                .. node.AmqpOutage() is { } outage ? [outage] : Array.Empty<string>(),
                 .. ConnectionLimit(),
             ],
             ["below-node-connection-limit"] => ConnectionLimit(),
@@ -67,7 +67,7 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
     private string[] ConnectionLimit() => Unless(node.AcceptsConnections, "The node has reached its connection limit.");
 
     private bool Listens(int port) =>
-        port == own.Port || node.AmqpAddresses.Concat(node.Addresses).Any(listener => listener.Address.Port == port);
+        port == own.Port || node.AmqpAddresses().Concat(node.Addresses).Any(listener => listener.Address.Port == port);
 
     private bool Serves(string protocol) =>
         protocol.ToLowerInvariant() switch
@@ -79,7 +79,8 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
             _ => false,
         };
 
-    private bool HasAmqpListener(bool withTls) => node.AmqpAddresses.Any(listener => node.Authentication.HasTls(listener.Name) == withTls);
+    private bool HasAmqpListener(bool withTls) =>
+        node.AmqpAddresses().Any(listener => node.Authentication.HasTls(listener.Name) == withTls);
 
     private string[] ExpiringWithin(int count, string unit)
     {

@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
+using LogCluster.Broker;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
+using LogCluster.Node.Settings;
 
 namespace LogCluster.Testing.Machines;
 
@@ -19,15 +21,17 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers) : 
 
     public ReservedPort ForClients { get; } = new(Sockets);
 
-    public ReservedPort ForAmqp { get; } = new(Sockets);
+    /// <summary>The ports of each protocol that a module declares.</summary>
+    public IReadOnlyDictionary<ListenerKind, (ReservedPort Local, ReservedPort? ForContainers)> Protocols { get; } =
+        NodeModules
+            .Default.Listeners.Where(kind => !kind.IsHttp)
+            .ToDictionary(kind => kind, _ => (new ReservedPort(Sockets), ReserveForContainers(servesContainers)));
 
     public ReservedPort ForBrokers { get; } = new(Sockets);
 
     public ReservedPort ForControllers { get; } = new(Sockets);
 
-    /// <summary>On all addresses of this computer, because each container engine arrives at another one.</summary>
-    public (ReservedPort Kafka, ReservedPort Amqp)? ForContainers { get; } =
-        servesContainers ? (new(Sockets, "0.0.0.0"), new(Sockets, "0.0.0.0")) : null;
+    public ReservedPort? ForContainers { get; } = ReserveForContainers(servesContainers);
 
     /// <summary>Has an entry for each open connection of a Kafka client.</summary>
     public ConcurrentDictionary<IFrameChannel, ClientFetches> Fetches { get; } = new();
@@ -38,7 +42,15 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers) : 
     public bool IsCutOff => _isCutOff;
 
     private ReservedPort[] Ports =>
-        [ForClients, ForAmqp, ForBrokers, ForControllers, .. ForContainers is var (kafka, amqp) ? new[] { kafka, amqp } : []];
+        [
+            ForClients,
+            ForBrokers,
+            ForControllers,
+            .. Protocols
+                .Values.SelectMany(ports => new[] { ports.Local, ports.ForContainers })
+                .Append(ForContainers)
+                .OfType<ReservedPort>(),
+        ];
 
     public ReservedPort? Find(PeerAddress address) => Array.Find(Ports, port => port.Address == address);
 
@@ -57,4 +69,7 @@ internal sealed class Machine(int id, WallClock clock, bool servesContainers) : 
             port.Dispose();
         Disk.Erase();
     }
+
+    /// <summary>Reserves a port on all addresses of this computer, because each container engine arrives at another one.</summary>
+    private static ReservedPort? ReserveForContainers(bool isNeeded) => isNeeded ? new(Sockets, "0.0.0.0") : null;
 }

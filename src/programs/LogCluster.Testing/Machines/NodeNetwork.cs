@@ -19,7 +19,7 @@ internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines
 
         IFrameChannel Adopt(IFrameChannel channel)
         {
-            if (port == Self.ForClients || port == Self.ForContainers?.Kafka)
+            if (port == Self.ForClients || port == Self.ForContainers)
                 Self.Fetches[channel] = new();
             return Own(channel, Handles);
         }

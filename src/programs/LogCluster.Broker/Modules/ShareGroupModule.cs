@@ -1,6 +1,7 @@
-using LogCluster.Coordinators.Groups;
+using LogCluster.Broker.Parts;
 using LogCluster.Coordinators.ShareStates;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Shipping;
 using LogCluster.Metadata.Configuration;
@@ -10,56 +11,82 @@ using LogCluster.Node.Controllers;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Groups;
 using LogCluster.Node.Logging;
+using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using Microsoft.Extensions.Logging;
 
-namespace LogCluster.Broker.Parts;
+namespace LogCluster.Broker.Modules;
+
+/// <summary>Share groups (KIP-932), on which all queues are built.</summary>
+internal sealed class ShareGroupModule : INodeModule
+{
+    public void Install(ModuleHost host)
+    {
+        var memory = host.Budgets.Add(new("queues", host.Budgets.HeapBytes / 6));
+        var queues = host.Parts.Add(new NodeQueues(host, memory)).Parts;
+        host.Services.ShareProgress.Register(queues);
+        host.Services.BrokerCalls.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, queues.Load));
+        host.Services.BrokerCalls.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, queues.Verify));
+    }
+
+    private static EmptyMessage ForEachQueue(QueuePartitions request, Action<ShareKey> action)
+    {
+        request.Partitions.ForEach(index => action(new(request.GroupId, new(request.TopicId, index))));
+        return new();
+    }
+}
 
 /// <summary>Hosts a node's share coordinator, and the share partitions of the partitions that the node leads.</summary>
-internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart, IDisposable
+internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart
 {
-    /// <summary>
-    /// The inter-broker request timeout. It exceeds the remote broker's replication timeout, so that the caller receives the actual result.
-    /// </summary>
-    public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
-
     private readonly PartEnvironment _node;
     private readonly ILogger _logger;
-    private readonly LeaderRouter _stateRouter;
-    private readonly LeaderRouter _router;
     private readonly CoordinatorLeadership _leadership;
     private readonly QueueStarter _starter;
 
-    public NodeQueues(PartEnvironment node, GroupCoordinator groups, ProducerIdPool producerIds, IQueueDeclarations declarations)
-        : base(SystemTopic.ShareState, node.Self, node.Replication, node.Runtime)
+    public NodeQueues(ModuleHost host, MemoryBudget memory)
+        : base(SystemTopic.ShareState, host.Node.Self, host.Node.Replication, host.Node.Runtime)
     {
-        var runtime = node.Runtime;
+        var (node, runtime, shared) = (host.Node, host.Node.Runtime, host.Services);
         (_node, _logger) = (node, runtime.Logging.Of(LogArea.Groups));
-        _stateRouter = new LeaderRouter(node.Self, "share-state", RequestTimeout, node.Replication, runtime);
-        _router = new LeaderRouter(node.Self, "queues", RequestTimeout, node.Replication, runtime);
+        var (stateRouter, router) = (host.OpenRouter("share-state"), host.OpenRouter("queues"));
         var coordinator = new ShareCoordinator(this, runtime.Time);
-        var states = new ShareStateRouter(coordinator, _stateRouter, runtime.Time);
-        var producer = new InternalProducer(_router, producerIds, node.Replication, runtime);
+        var states = new ShareStateRouter(coordinator, stateRouter, runtime.Time);
+        var producer = new InternalProducer(
+            shared.ProduceOver(router),
+            shared.Owners,
+            shared.Transactions.ProducerIds,
+            node.Replication,
+            runtime
+        );
         var services = new QueueServices(
             node.Self,
             runtime,
             node.Replication,
             node.Live,
             states,
-            new(groups, states),
+            new(shared.Groups, states),
             producer,
-            _router,
-            declarations,
+            router,
+            shared.Topics,
+            memory,
             node.Probe.Queues
         );
         var queues = new SharePartitionTable(node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
         Parts = new(services, coordinator, queues);
+        Sessions = new(shared.Records, queues, shared.Metadata, node.Live);
+        StateTopic = shared.TopicOf(SystemTopic.ShareState, _logger.LogShareTopicMissing);
         _starter = new(coordinator, queues, services);
         coordinator.Observer.Register(_starter);
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }
 
     public Queueing Parts { get; }
+
+    public ShareSessions Sessions { get; }
+
+    public CoordinatorTopic StateTopic { get; }
 
     public NodeConfig Config => _node.Config;
 
@@ -79,7 +106,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
     public Task AbortWaitsAsync()
     {
         Parts.Partitions.Stop();
-        Dispose();
+        _starter.Stop();
         return Parts.Coordinator.StopAsync();
     }
 
@@ -102,11 +129,4 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart,
 
     public override void OnLoaded(PartitionList partitions, int count, Duration duration) =>
         _logger.LogShareStatesLoaded(partitions, count, duration);
-
-    public void Dispose()
-    {
-        _starter.Stop();
-        _stateRouter.Dispose();
-        _router.Dispose();
-    }
 }

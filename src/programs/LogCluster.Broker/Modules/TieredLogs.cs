@@ -11,7 +11,7 @@ using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Segments;
 
-namespace LogCluster.Broker;
+namespace LogCluster.Broker.Modules;
 
 /// <summary>
 /// Prevents a node without an object store from opening logs whose oldest segments are in tiered storage (KIP-405). It would serve only

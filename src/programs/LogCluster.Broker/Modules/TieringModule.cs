@@ -1,75 +1,103 @@
+using LogCluster.Broker.Parts;
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Controllers;
-using LogCluster.Node.Coordination;
 using LogCluster.Node.Logging;
-using LogCluster.Node.Records;
 using LogCluster.Node.Runtime;
 using LogCluster.Node.Settings;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Storage.Objects;
 using LogCluster.Tiering.Maintenance;
 using LogCluster.Tiering.Objects;
 using LogCluster.Tiering.Reading;
 using LogCluster.Tiering.Segments;
 
-namespace LogCluster.Broker.Parts;
+namespace LogCluster.Broker.Modules;
 
-/// <summary>Hosts tiered storage on a node, and owns its object store. Call <see cref="Open"/> before the first metadata image.</summary>
+/// <summary>Tiered storage (KIP-405). It runs only on a broker with an object store.</summary>
+internal sealed class TieringModule : INodeModule
+{
+    private const long DownloadBytesMax = 256L << 20;
+
+    /// <summary>Returns the broker-wide problem of tiered storage as a clause, such as a tiered topic without a store; or null.</summary>
+    public static string? DescribeProblem(PartEnvironment node, NodeParts parts)
+    {
+        if (parts.Find<NodeTiering>() is { } tiering)
+            return tiering.Problem;
+        var (image, hosted) = (node.Replication.Image, node.Partitions.All.Select(replica => replica.TopicPartition.Topic));
+        return hosted.FirstOrDefault(name => TopicConfigs.IsTiered(image.ConfigsOf(ConfigResource.Topic(name)))) is { } topic
+            ? $"topic {topic} has remote.storage.enable, but its segments stay on disk, because "
+                + (BucketSettings.ObstacleOf(node.Live.Current) ?? $"this node has no {BucketSettings.UrlKey}")
+            : null;
+    }
+
+    public void CheckStorage(NodeRuntime runtime, NodeSettings settings, NodeConfig config) =>
+        new TieredLogs(runtime, settings, config).Refuse();
+
+    public void Install(ModuleHost host)
+    {
+        var (node, settings, log) = (host.Node, host.Services.Settings, host.Node.Runtime.Logging.Of(LogArea.Node));
+        var downloads = host.Budgets.Add(new("downloads from the bucket", Math.Min(DownloadBytesMax, host.Budgets.HeapBytes / 8)));
+        host.Services.BrokerCalls.Add(RpcCalls.UploadEarly, request =>
+        {
+            host.Parts.Find<NodeTiering>()?.UploadEarly(request);
+            return new();
+        });
+        if (settings.Bucket is not { } bucket)
+        {
+            if (settings.IsBroker && node.Config.RemoteLogStorageSystemEnable)
+                log.LogBucketUnsupported(BucketSettings.ObstacleOf(node.Config)!);
+            return;
+        }
+
+        new TieredLogs(node.Runtime, settings, node.Config).Mark();
+        host.Parts.Add(new NodeTiering(host, bucket, downloads));
+        log.LogBucketInUse(bucket);
+    }
+}
+
+/// <summary>Hosts tiered storage on a node, and owns its object store.</summary>
 internal sealed class NodeTiering : INodePart, IDisposable
 {
     private readonly PartEnvironment _node;
     private readonly IObjectStore _store;
-    private readonly LeaderRouter _router;
     private readonly Bucket _bucket;
     private readonly DownloadCache _cache;
     private readonly List<Task> _loops = [];
     private readonly Lock _lock = new();
+    private readonly RemoteLogManager _manager;
+    private readonly StoreIdentity _identity;
     private Task _creation = Task.CompletedTask;
-    private RemoteLogManager _manager = null!;
-    private StoreIdentity _identity = null!;
 
-    public NodeTiering(PartEnvironment node, BucketSettings settings, IObjectStore store)
+    /// <param name="downloads">The pool for downloads. When it is exhausted, readers of remote records take turns.</param>
+    public NodeTiering(ModuleHost host, BucketSettings settings, MemoryBudget downloads)
     {
-        var runtime = node.Runtime;
-        (_node, _store) = (node, store);
-        _router = new(node.Self, "remote-log-metadata", NodeQueues.RequestTimeout, node.Replication, runtime);
-        _bucket = new(store, settings, node.Live, runtime.Time);
-        _cache = new(runtime.Budgets.Downloads, node.Live, runtime.Time, reason =>
+        var (node, runtime, services) = (host.Node, host.Node.Runtime, host.Services);
+        (_node, _store) = (node, host.OpenStore(new(settings.S3, settings.Directory, settings.KeyPrefix)));
+        var router = host.OpenRouter("remote-log-metadata");
+        _bucket = new(_store, settings, node.Live, runtime.Time);
+        _cache = new(downloads, node.Live, runtime.Time, reason =>
             runtime.Failures.Report(FailureDomain.BackgroundLoop, "downloads", reason)
         );
-    }
-
-    /// <param name="isOnlyNode">
-    /// True if no other node is configured. The remote log metadata topic's replication factor is then capped at the broker count.
-    /// </param>
-    public void Open(
-        Func<LeaderRouter, ProduceRouter> produceOver,
-        TopicService topics,
-        FencingGate gate,
-        MetadataCache metadata,
-        ControllerClient controller,
-        bool isOnlyNode
-    )
-    {
-        var runtime = _node.Runtime;
         var catalog = new SegmentCatalog(
-            new(_node.Partitions, _router),
-            gate,
-            produceOver(_router),
+            new(_node.Partitions, router),
+            services.Gate,
+            services.ProduceOver(router),
             () => _node.Replication.Image,
-            () => FindOrCreateTopicAsync(topics, isOnlyNode),
+            () => FindOrCreateTopicAsync(services.Topics, services.Settings.MakesItsOwnCluster),
             runtime.Time
         );
         var logger = runtime.Logging.Of(LogArea.Storage);
-        _identity = new(_node.Self, _bucket, catalog, controller, _node.Live, runtime);
+        _identity = new(_node.Self, _bucket, catalog, services.Controller, _node.Live, runtime);
         _manager = new(
             new(_node.Self, _bucket, _identity, catalog, _cache, _node.Probe.Tiering, runtime.Time, logger),
             _node.Partitions,
-            metadata,
-            _router,
+            services.Metadata,
+            router,
             _node.Live,
             runtime
         );
@@ -78,13 +106,6 @@ internal sealed class NodeTiering : INodePart, IDisposable
 
     /// <inheritdoc cref="RemoteLogManager.Problem"/>
     public string? Problem => _manager.Problem;
-
-    /// <summary>Describes the problem of a broker that hosts a tiered topic but has no store. Returns null if it hosts none.</summary>
-    public static string? DescribeMissingStore(MetadataImage image, IEnumerable<string> hostedTopics, NodeConfig config) =>
-        hostedTopics.FirstOrDefault(name => TopicConfigs.IsTiered(image.ConfigsOf(ConfigResource.Topic(name)))) is { } topic
-            ? $"topic {topic} has remote.storage.enable, but its segments stay on disk, because "
-                + (BucketSettings.ObstacleOf(config) ?? $"this node has no {BucketSettings.UrlKey}")
-            : null;
 
     public void UploadEarly(UploadEarlyRequest request) => _manager.UploadEarly(request);
 
@@ -155,10 +176,9 @@ internal sealed class NodeTiering : INodePart, IDisposable
     /// <summary>Stops the loops, and fails all calls to the object store and to other brokers.</summary>
     public void Dispose()
     {
-        _manager?.Stop();
-        _identity?.Stop();
+        _manager.Stop();
+        _identity.Stop();
         _cache.Stop();
         _bucket.Dispose();
-        _router.Dispose();
     }
 }

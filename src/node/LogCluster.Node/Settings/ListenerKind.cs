@@ -1,0 +1,28 @@
+namespace LogCluster.Node.Settings;
+
+/// <summary>
+/// Describes a port that a feature opens. Settings validation, authentication, <c>logcluster dev</c> and the test cluster iterate over the
+/// kinds that the modules declare. Immutable.
+/// </summary>
+/// <param name="Key">
+/// The setting. It lists entries of the form NAME://host:port, where NAME is the Kafka listener whose TLS settings and users apply.
+/// </param>
+/// <param name="DefaultPort">The port in <c>logcluster dev</c>. Other nodes open the port only if the setting is present.</param>
+/// <param name="Purpose">What the port serves, for messages, such as "AMQP clients".</param>
+public sealed record ListenerKind(string Key, int DefaultPort, string Purpose)
+{
+    /// <summary>Whether the HTTP server opens the port instead of the broker. The setting is then one <c>host:port</c>.</summary>
+    public bool IsHttp { get; init; }
+
+    /// <summary>The listener without which this one is useless; null for none. It must be declared first.</summary>
+    public ListenerKind? Requires { get; init; }
+
+    /// <summary>Whether the setting enables a feature that must run on all brokers or on none.</summary>
+    public bool IsClusterWide { get; init; }
+
+    /// <summary>The environment variable that overrides the port in <c>logcluster dev</c>; null for none.</summary>
+    public string? PortVariable { get; init; }
+
+    /// <summary>The line that <c>logcluster dev</c> prints, with the placeholders {address} and {credentials}.</summary>
+    public string Advice { get; init; } = $"{Purpose} connect to {{address}}";
+}

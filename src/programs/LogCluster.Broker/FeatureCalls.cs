@@ -1,0 +1,33 @@
+using LogCluster.Amqp.Management;
+using LogCluster.Broker.Modules;
+using LogCluster.Core.Security;
+using LogCluster.Networking;
+using LogCluster.Node.Settings;
+using LogCluster.Rules;
+
+namespace LogCluster.Broker;
+
+/// <summary>The calls from the HTTP servers and the test cluster to the features of a broker that has started. Thread-safe.</summary>
+public static class FeatureCalls
+{
+    /// <summary>The listener kind of RabbitMQ and JMS clients.</summary>
+    public static ListenerKind AmqpListener => AmqpModule.Listener;
+
+    /// <summary>Returns the AMQP listeners and their bound addresses; empty until startup completes.</summary>
+    public static IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses(this BrokerNode node) => node.AddressesOf(AmqpListener);
+
+    /// <inheritdoc cref="NodeAmqp.Outage"/>
+    public static string? AmqpOutage(this BrokerNode node) => node.Part<NodeAmqp>().Outage;
+
+    /// <summary>Serves a call of RabbitMQ's management API.</summary>
+    public static Task<ManagementResponse> ManageAmqpAsync(this BrokerNode node, ManagementRequest request) =>
+        node.Part<NodeAmqp>().ManageAsync(request with { Listeners = node.AmqpAddresses() });
+
+    /// <inheritdoc cref="NodeAmqp.CompletePasswordAsync"/>
+    public static Task CompletePasswordAsync(this BrokerNode node, Caller caller, string password) =>
+        node.Part<NodeAmqp>().CompletePasswordAsync(caller, password);
+
+    /// <summary>Serves a call of the schema registry.</summary>
+    public static Task<RegistryReply> CallRegistryAsync(this BrokerNode node, Caller caller, RegistryCall call) =>
+        node.Part<NodeSchemas>().ServeAsync(caller, call, isForwarded: false);
+}

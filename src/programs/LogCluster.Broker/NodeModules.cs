@@ -1,0 +1,51 @@
+using LogCluster.Amqp.Management;
+using LogCluster.Broker.Modules;
+using LogCluster.Broker.Parts;
+using LogCluster.Node.Settings;
+using LogCluster.Storage.Objects;
+
+namespace LogCluster.Broker;
+
+/// <summary>The list of a node's features (decision 0041). Immutable.</summary>
+public sealed class NodeModules
+{
+    internal NodeModules(IReadOnlyList<INodeModule> all) => All = all;
+
+    /// <summary>All features, without definitions to install.</summary>
+    public static NodeModules Default { get; } = Create(installation: null);
+
+    /// <summary>The ports that the features can open.</summary>
+    public IReadOnlyList<ListenerKind> Listeners => [.. All.SelectMany(module => module.Listeners)];
+
+    internal IReadOnlyList<INodeModule> All { get; }
+
+    /// <summary>Lists all features. A module may use those above it, and stops before them.</summary>
+    /// <param name="installation">The RabbitMQ definitions and default user that a broker creates at startup; null for none.</param>
+    public static NodeModules Create(Installation? installation) =>
+        new([
+            new ShareGroupModule(),
+            new ExchangeModule(),
+            new AmqpModule(installation),
+            new SchemaRegistryModule(),
+            new TieringModule(),
+            new BackupModule(),
+        ]);
+
+    /// <summary>Installs each module with its own host, and adds the resulting components to <paramref name="parts"/>.</summary>
+    internal void Install(PartEnvironment node, NodeServices services, NodeParts parts, Func<BucketAddress, IObjectStore> openStore)
+    {
+        foreach (var module in All)
+        {
+            var host = new ModuleHost(node, services, parts, openStore);
+            try
+            {
+                module.Install(host);
+            }
+            finally
+            {
+                // Also after a failure, so that the node closes what the module has opened.
+                parts.Add(host);
+            }
+        }
+    }
+}

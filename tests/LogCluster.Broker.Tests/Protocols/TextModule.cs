@@ -1,0 +1,18 @@
+using LogCluster.Broker.Modules;
+using LogCluster.Node.Settings;
+
+namespace LogCluster.Broker.Tests.Protocols;
+
+/// <summary>All the wiring of <see cref="TextProtocol"/>. CONTRIBUTING.md uses it as its example.</summary>
+internal sealed class TextModule : INodeModule
+{
+    public static ListenerKind Listener { get; } = new("text.listeners", DefaultPort: 7070, "Text clients");
+
+    public IReadOnlyList<ListenerKind> Listeners => [Listener];
+
+    public void Install(ModuleHost host)
+    {
+        var queues = host.Parts.Require<NodeQueues>().Sessions;
+        host.Listen(Listener, clientId: "text", () => new TextProtocol(host.Services, queues, host.Node.Runtime.Time));
+    }
+}
