@@ -145,7 +145,7 @@ internal sealed class BrokerService : IDisposable
         _metrics?.Observe(Groups, _config.MetricsGroupsMax);
         _metrics?.Observe(_replicas.Transactions.Coordinator);
         _metrics?.Observe(_clock);
-        _metrics?.Observe(_replicas.Partitions, _server, [.. _runtime.Budgets.All, _runtime.Budgets.Bodies.Idle]);
+        _metrics?.Observe(_replicas.Partitions, _server, _runtime.Budgets);
         // Before the listeners open: the first fetch of a follower may change an ISR.
         var timeout = _config.ControllerSocketTimeout;
         _replicas.Start(_quorum.OpenClient("replication", timeout, timeout, waitsUntilApplied: false));

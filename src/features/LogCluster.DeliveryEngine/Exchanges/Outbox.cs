@@ -267,7 +267,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             return true;
         if (_target is { IsWritable: false })
             WaitReason = WaitReason.Other("has a partition that is offline, or has too few replicas in sync");
-        else if (all.Shipments.Bytes - _chargedBytes < memory.LimitBytes && services.LargeShipments.TryBegin(this, bytes))
+        else if (all.Shipments.Bytes - _chargedBytes < memory.CurrentLimitBytes && services.LargeShipments.TryBegin(this, bytes))
             return true;
         _awaitedBytes = bytes;
         return false;

@@ -59,7 +59,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
     private async ValueTask WaitForMemoryAsync()
     {
         var (budget, endMs) = (node.Budgets.AmqpPublishes, node.MonotonicMs + MemoryWaitMsMax);
-        while (budget.UsedBytes > 2 * budget.LimitBytes && node.MonotonicMs < endMs && !node.IsStopped)
+        while (budget.UsedBytes > 2 * budget.CurrentLimitBytes && node.MonotonicMs < endMs && !node.IsStopped)
             await node.PauseAsync(RetryPauseMs);
     }
 

@@ -35,7 +35,7 @@ public sealed class AmqpBudgets(NodeBudgets node, MemoryBudget queues)
     /// <summary>
     /// The pool for exchanges, queues, bindings, channels and consumers. When it is exhausted, clients cannot create more.
     /// </summary>
-    public MemoryBudget AmqpObjects { get; } = node.Add(new("AMQP objects", node.HeapBytes / 6));
+    public MemoryBudget AmqpObjects { get; } = node.Add(new("AMQP objects", node.HeapBytes / 6), hasPriority: true);
 
     /// <summary>The pool for loaded queues, which share groups use too.</summary>
     public MemoryBudget Queues => queues;

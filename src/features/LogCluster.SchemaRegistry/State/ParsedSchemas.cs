@@ -17,7 +17,7 @@ internal sealed class ParsedSchemas(MemoryBudget budget, TimeProvider time)
     private readonly BudgetedCache<StoredSchema, Schema> _cache = new(budget, budget.LimitBytes / 4, time);
 
     /// <summary>The memory limit of the registry state: the budget minus this cache.</summary>
-    public long StateBytesMax => budget.LimitBytes - _cache.LimitBytes;
+    public long StateBytesMax => budget.CurrentLimitBytes / 4 * 3;
 
     /// <summary>Returns the parsed schema, from the cache if possible. Throws <see cref="SchemaException"/>.</summary>
     public Schema Of(StoredSchema stored, RegistryState state, WorkBudget workBudget)

@@ -54,7 +54,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
         get
         {
             lock (_lock)
-                return (int)(budget.LimitBytes / 2 / PieceBytes / Math.Max(1, _partitions.Count));
+                return (int)(budget.CurrentLimitBytes / 2 / PieceBytes / Math.Max(1, _partitions.Count));
         }
     }
 
@@ -201,7 +201,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
     /// <summary>Returns the topics that run their maximum number of downloads, or hold half the memory that other topics leave.</summary>
     private HashSet<Uuid> FindBusyTopics()
     {
-        var unreservedBytes = budget.LimitBytes - _running.Sum(entry => entry.Memory.Bytes);
+        var unreservedBytes = budget.CurrentLimitBytes - _running.Sum(entry => entry.Memory.Bytes);
         return
         [
             .. _running

@@ -121,11 +121,11 @@ public sealed class BodyPool(long idleBytesMax)
     {
         BytePool.OnLoanEnded(array);
         Interlocked.Add(ref _leasedBytes, -array.Length);
-        if (array.Length > Idle.LimitBytes)
+        if (array.Length > Idle.CurrentLimitBytes)
             return;
         lock (_idle)
         {
-            while (array.Length > Idle.FreeBytes || _idle.Count == IdleCountMax)
+            while ((_idle.Count > 0 && array.Length > Idle.FreeBytes) || _idle.Count == IdleCountMax)
                 RemoveIdle(0);
             if (Idle.TryAcquire(array.Length))
                 _idle.Add((array, _trimCount));

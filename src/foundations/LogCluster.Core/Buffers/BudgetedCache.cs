@@ -1,7 +1,7 @@
 namespace LogCluster.Core.Buffers;
 
 /// <summary>A cache whose values count in a budget. The value that was used longest ago leaves first. Thread-safe.</summary>
-/// <param name="limitBytes">The part of the budget that it may use.</param>
+/// <param name="limitBytes">The part of the budget that it may use. It shrinks in proportion to the budget's current limit.</param>
 public sealed class BudgetedCache<TKey, TValue>(MemoryBudget budget, long limitBytes, TimeProvider time)
     where TKey : notnull
     where TValue : class
@@ -40,7 +40,8 @@ public sealed class BudgetedCache<TKey, TValue>(MemoryBudget budget, long limitB
             var entry = new Entry(key, value, EntryBytes + sizeBytes) { UsedAt = time.GetTimestamp() };
             _byKey.Add(key, _byUse.AddLast(entry));
             _charge.Set(_charge.Bytes + entry.SizeBytes);
-            while (_charge.Bytes > limitBytes)
+            var currentLimitBytes = (double)budget.CurrentLimitBytes / budget.LimitBytes * limitBytes;
+            while (_charge.Bytes > (Count > 1 ? currentLimitBytes : limitBytes))
                 Remove(_byUse.First!.Value.Key);
         }
     }

@@ -43,8 +43,11 @@ public sealed class MemoryBudget
 
     public string Name { get; }
 
-    /// <summary>That of the whole budget, also for a share.</summary>
+    /// <summary>The maximum size of the whole budget, also for a share.</summary>
     public long LimitBytes { get; }
+
+    /// <summary>The limit that applies now. It is below the maximum while other pools fill the <see cref="MemoryLimit"/>.</summary>
+    public long CurrentLimitBytes => _whole.Grant?.ReachableBytes ?? LimitBytes;
 
     /// <summary>Memory for small amounts while this budget is exhausted, so that they do not queue behind large ones.</summary>
     public MemoryBudget? Spare { get; init; }
@@ -58,7 +61,7 @@ public sealed class MemoryBudget
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
     /// <summary>For a share, the bytes that its user may still take.</summary>
-    public long FreeBytes => Math.Max(0, IsShare ? RoomOf(UsedBytes, LimitBytes - _whole.UsedBytes) : LimitBytes - UsedBytes);
+    public long FreeBytes => Math.Max(0, IsShare ? RoomOf(UsedBytes, CurrentLimitBytes - _whole.UsedBytes) : CurrentLimitBytes - UsedBytes);
 
     /// <summary>
     /// The bytes that callers wait for, at least 1 for each of them. A share counts its own callers. The whole budget leaves out those that
@@ -73,6 +76,9 @@ public sealed class MemoryBudget
     /// How often a caller of any user had to wait, was refused, or has charged bytes with less than an eighth left for it.
     /// </summary>
     public long ShortageCount => Volatile.Read(ref _ledger.ShortageCount);
+
+    /// <summary>The part of a common limit; null for a share, and for an independent budget.</summary>
+    internal MemoryLimit.PoolGrant? Grant { get; set; }
 
     private bool IsShare => _whole != this;
 
@@ -135,7 +141,7 @@ public sealed class MemoryBudget
     {
         // Such owners take less and less as the budget fills, so they may never reach its limit.
         Add(bytes);
-        if (FreeBytes < LimitBytes / 8)
+        if (FreeBytes < CurrentLimitBytes / 8)
             Interlocked.Increment(ref _ledger.ShortageCount);
     }
 
@@ -143,6 +149,12 @@ public sealed class MemoryBudget
     {
         var usedBytes = Add(-bytes);
         Invariant.Check(usedBytes >= 0 && UsedBytes >= 0);
+        WakeWaiters();
+    }
+
+    /// <summary>Grants the waiting calls that fit now.</summary>
+    internal void WakeWaiters()
+    {
         if (Volatile.Read(ref _ledger.WaiterCount) == 0)
             return;
         lock (_ledger.Lock)
@@ -154,7 +166,9 @@ public sealed class MemoryBudget
     {
         if (IsShare)
             Interlocked.Add(ref _usedBytes, bytes);
-        return Interlocked.Add(ref _whole._usedBytes, bytes);
+        var usedBytes = Interlocked.Add(ref _whole._usedBytes, bytes);
+        _whole.Grant?.OnUsageChanged(usedBytes - bytes, usedBytes);
+        return usedBytes;
     }
 
     private void ForgetIdleShares()
@@ -238,7 +252,7 @@ public sealed class MemoryBudget
         if (!IsShare || _ledger.Blocked is not { } blocked || blocked.Budget == this || !FitsShare(bytes, heldBytes))
             return false;
         var passedBytes = _ledger.Passers.Where(share => share != this).Sum(share => share.UsedBytes) + UsedBytes + bytes;
-        if (passedBytes + blocked.HeldBytes + blocked.Bytes > LimitBytes || !TryUse(bytes, heldBytes))
+        if (passedBytes + blocked.HeldBytes + blocked.Bytes > CurrentLimitBytes || !TryUse(bytes, heldBytes))
             return false;
         _ledger.Passers.Add(this);
         return true;
@@ -285,16 +299,17 @@ public sealed class MemoryBudget
 
     /// <param name="heldBytes">A user's only owner of memory may exceed the share; null for a caller that must not.</param>
     private bool FitsShare(long bytes, long? heldBytes) =>
-        !IsShare || UsedBytes == heldBytes || bytes <= RoomOf(UsedBytes, LimitBytes - _whole.UsedBytes);
+        !IsShare || UsedBytes == heldBytes || bytes <= RoomOf(UsedBytes, CurrentLimitBytes - _whole.UsedBytes);
 
     /// <param name="heldBytes">The only owner of memory may exceed the limit; null for a caller that must not.</param>
     private bool TryUse(long bytes, long? heldBytes)
     {
         var overdraftBytes = IsShare && UsedBytes == heldBytes && heldBytes < _whole.OverdraftBytes ? _whole.OverdraftBytes : 0;
+        long usedBytes;
         while (true)
         {
-            var usedBytes = _whole.UsedBytes;
-            if (usedBytes != heldBytes && usedBytes + bytes > LimitBytes + overdraftBytes)
+            usedBytes = _whole.UsedBytes;
+            if (usedBytes != heldBytes && usedBytes + bytes > CurrentLimitBytes + overdraftBytes)
                 return false;
             if (Interlocked.CompareExchange(ref _whole._usedBytes, usedBytes + bytes, usedBytes) == usedBytes)
                 break;
@@ -302,6 +317,7 @@ public sealed class MemoryBudget
 
         if (IsShare)
             Interlocked.Add(ref _usedBytes, bytes);
+        _whole.Grant?.OnUsageChanged(usedBytes, usedBytes + bytes);
         return true;
     }
 

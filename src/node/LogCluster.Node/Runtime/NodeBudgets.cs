@@ -23,6 +23,7 @@ public sealed class NodeBudgets
     public NodeBudgets(NodeConfig config, long heapBytes)
     {
         HeapBytes = heapBytes;
+        Limit = new(heapBytes / 3 * 2);
         var responseBytes = config.IsGiven("logcluster.queued.max.response.bytes")
             ? config.QueuedMaxResponseBytes
             : Math.Min(ResponseBytesMax, heapBytes / 8);
@@ -31,22 +32,26 @@ public sealed class NodeBudgets
         var requestBytes = config.QueuedMaxRequestBytes > 0 ? config.QueuedMaxRequestBytes : defaultRequestBytes;
         ClientRequests = Add(new("requests in memory", requestBytes) { Spare = new("small requests in memory", requestBytes / 16) });
         ClientResponses = Add(new("responses not yet sent", responseBytes));
-        ControllerRequests = Add(new("requests to the controller", controllerBytes));
-        ControllerResponses = Add(new("responses of the controller", controllerBytes));
-        FromLeaders = Add(new("responses of leaders", Math.Min(ResponseBytesMax, heapBytes / 8)));
-        InterBroker = Add(new("responses to followers", Math.Min(ResponseBytesMax, heapBytes / 16)));
+        ControllerRequests = Add(new("requests to the controller", controllerBytes), hasPriority: true);
+        ControllerResponses = Add(new("responses of the controller", controllerBytes), hasPriority: true);
+        FromLeaders = Add(new("responses of leaders", Math.Min(ResponseBytesMax, heapBytes / 8)), hasPriority: true);
+        InterBroker = Add(new("responses to followers", Math.Min(ResponseBytesMax, heapBytes / 16)), hasPriority: true);
         FromGateways = Add(new("requests from gateways", requestBytes / 4));
         GatewayParts = Add(
             new("responses to the gateway", responseBytes / 2) { Spare = new("small responses to the gateway", responseBytes / 16) }
         );
         Waiting = Add(new("waiting requests", heapBytes / 16));
-        Groups = Add(new("groups", heapBytes / 4) { Spare = new("growth of groups", heapBytes / 16) });
+        Groups = Add(new("groups", heapBytes / 4) { Spare = new("growth of groups", heapBytes / 16) }, hasPriority: true);
         Bodies = new(idleBytesMax: Math.Min(ResponseBytesMax, heapBytes / 16));
+        Limit.Add(Bodies.Idle, hasPriority: false);
         RequestEntriesMax = (int)Math.Max(defaultRequestBytes / BudgetedWait.PartitionBytes, 100_000);
     }
 
     /// <summary>The maximum heap size, from which pools derive their sizes.</summary>
     public long HeapBytes { get; }
+
+    /// <summary>The common limit of all pools. The remaining heap is for metadata, partitions, cached arrays and garbage.</summary>
+    public MemoryLimit Limit { get; }
 
     /// <summary>
     /// The maximum total number of array entries in one request. A request of that size fills the default request memory pool.
@@ -95,13 +100,17 @@ public sealed class NodeBudgets
     /// <summary>The budgets for memory in use. <see cref="BodyPool.Idle"/> is a cache, which need not be empty on an idle node.</summary>
     public IReadOnlyList<MemoryBudget> All => _all;
 
-    /// <summary>Adds a pool and its spare pool to the node and its metrics. Returns the pool.</summary>
-    public MemoryBudget Add(MemoryBudget pool)
+    /// <summary>Adds a pool and its spare pool to the common limit and the metrics. Returns the pool.</summary>
+    /// <param name="hasPriority">
+    /// True for inter-node traffic, and for stored state, whose clients get errors instead of waiting. See <see cref="MemoryLimit.Add"/>.
+    /// </param>
+    public MemoryBudget Add(MemoryBudget pool, bool hasPriority = false)
     {
         Invariant.Check(_all.TrueForAll(other => other.Name != pool.Name));
         _all.Add(pool);
+        Limit.Add(pool, hasPriority);
         if (pool.Spare is { } spare)
-            Add(spare);
+            Add(spare, hasPriority: true);
         return pool;
     }
 

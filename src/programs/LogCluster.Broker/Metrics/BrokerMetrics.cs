@@ -12,6 +12,7 @@ using LogCluster.Node.Groups;
 using LogCluster.Node.Partitions;
 using LogCluster.Node.Quotas;
 using LogCluster.Node.Records;
+using LogCluster.Node.Runtime;
 using LogCluster.Rules;
 using LogCluster.Rules.Diagnosis;
 
@@ -93,11 +94,23 @@ public sealed class BrokerMetrics
     internal Counter<long> Denials { get; }
 
     /// <summary>Adds the gauges for partitions, connections and budgets, which are measured at each collection.</summary>
-    internal void Observe(PartitionTable partitions, ConnectionServer connections, IEnumerable<MemoryBudget> budgets)
+    internal void Observe(PartitionTable partitions, ConnectionServer connections, NodeBudgets budgets)
     {
         _partitions = new PartitionMetrics(_meter, partitions, _topics);
         _meter.CreateObservableGauge("logcluster.connections", () => connections.ConnectionCount, description: "Open client connections.");
-        MemoryBudget[] all = [.. budgets];
+        MemoryBudget[] all = [.. budgets.All, budgets.Bodies.Idle];
+        _meter.CreateObservableGauge(
+            "logcluster.memory.limit",
+            () => budgets.Limit.LimitBytes,
+            "By",
+            "The common limit of all memory pools."
+        );
+        _meter.CreateObservableGauge(
+            "logcluster.memory.claimed",
+            () => budgets.Limit.ClaimedBytes,
+            "By",
+            "The part of the common limit that memory pools use or reserve."
+        );
         _meter.CreateObservableGauge(
             "logcluster.budget.taken",
             () => all.Select(budget => Of(budget, budget.UsedBytes)),
@@ -106,9 +119,9 @@ public sealed class BrokerMetrics
         );
         _meter.CreateObservableGauge(
             "logcluster.budget.limit",
-            () => all.Select(budget => Of(budget, budget.LimitBytes)),
+            () => all.Select(budget => Of(budget, budget.CurrentLimitBytes)),
             "By",
-            "Capacity of the memory pool."
+            "Capacity of the memory pool. It shrinks while other pools fill the common limit."
         );
         _meter.CreateObservableCounter(
             "logcluster.budget.shortages",

@@ -34,7 +34,7 @@ internal sealed class SchemaRegistryModule : INodeModule
 
     public void Install(ModuleHost host)
     {
-        var memory = host.Budgets.Add(new("schemas", host.Budgets.HeapBytes / 8));
+        var memory = host.Budgets.Add(new("schemas", host.Budgets.HeapBytes / 8), hasPriority: true);
         var isEnabled = IsEnabled(host.Node.Config);
         Lazy<RegistryService> registry = isEnabled ? new(Build(host, memory)) : new(() => Build(host, memory));
         var schemas = host.Parts.Add(new NodeSchemas(host.Node, registry, isEnabled));
