@@ -205,14 +205,9 @@ localhost:{{ include "logcluster.dialed" (list . "controller") }}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- if and $isBroker ($root.Values.schemaRegistry).enabled -}}
-{{- $_ := set $own "schema.registry.listener" (print (ternary "" "https://" (not $root.Values.schemaRegistry.tls)) "0.0.0.0:8081") -}}
-{{- end -}}
-{{- with and $isBroker (include "logcluster.amqp" $root | fromYaml) -}}
-{{- $_ := set $own "amqp.listeners" (printf "%s://:%v" (upper $root.Values.amqp.listener) .ports.amqp) -}}
-{{- if .ports.management -}}
-{{- $_ := set $own "amqp.management.listener" (printf "%s0.0.0.0:%v" (ternary "" "https://" (not .tls)) .ports.management) -}}
-{{- $_ := set $own "logcluster.console.hosts" (prepend .hosts (include "logcluster.consoleHosts" $root) | join ",") -}}
+{{- if $isBroker -}}
+{{- range include "logcluster.features" $root | fromJsonArray -}}
+{{- $_ := mergeOverwrite $own .settings -}}
 {{- end -}}
 {{- end -}}
 {{- if and $isBroker ($root.Values.backup).url -}}

@@ -14,7 +14,7 @@
 {{/* The Secret with the certificate of the nodes; empty without any TLS. */}}
 {{- define "logcluster.tlsSecret" -}}
 {{- $isUsed := or (ne .Values.security.betweenNodes "plain") (and (.Values.console).enabled (eq (toString .Values.console.tls) "true")) -}}
-{{- $isUsed = or $isUsed (and (.Values.schemaRegistry).enabled .Values.schemaRegistry.tls) -}}
+{{- range include "logcluster.features" . | fromJsonArray }}{{ $isUsed = or $isUsed .tls }}{{ end -}}
 {{- range .Values.listeners }}{{ $isUsed = or $isUsed .tls }}{{ end -}}
 {{- if $isUsed }}{{ .Values.tls.secret | default (printf "%s-tls" (include "logcluster.name" .)) }}{{ end -}}
 {{- end }}
@@ -31,19 +31,6 @@
 {{- define "logcluster.consoleHosts" -}}
 {{- $service := print (include "logcluster.name" .) "-console" -}}
 {{- concat (list $service (print $service "." .Release.Namespace)) .Values.console.hosts | join "," -}}
-{{- end }}
-
-{{/* Whether AMQP has TLS, with its ports and its names, as YAML; empty without AMQP. */}}
-{{- define "logcluster.amqp" -}}
-{{- range .Values.listeners -}}
-{{- if eq .name (($.Values.amqp).listener | default "") -}}
-{{- $ports := dict "amqp" (ternary 5672 5671 (not .tls)) -}}
-{{- if $.Values.amqp.management }}{{ $_ := set $ports "management" (add $ports.amqp 10000) }}{{ end -}}
-{{- $service := print (include "logcluster.name" $) "-amqp" -}}
-{{- $qualified := print $service "." $.Release.Namespace -}}
-{{- dict "tls" .tls "ports" $ports "hosts" (list $service $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local")) | toYaml -}}
-{{- end -}}
-{{- end -}}
 {{- end }}
 
 {{/* The common name in that certificate. */}}

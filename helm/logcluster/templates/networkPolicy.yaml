@@ -14,11 +14,10 @@ spec:
         - {port: {{ .port }}}
         {{- end }}
         - {port: 9464}
-        {{- if (.Values.schemaRegistry).enabled }}
-        - {port: 8081}
-        {{- end }}
-        {{- range (include "logcluster.amqp" . | fromYaml).ports }}
+        {{- range include "logcluster.features" . | fromJsonArray }}
+        {{- range .ports }}
         - {port: {{ . }}}
+        {{- end }}
         {{- end }}
         {{- if (.Values.console).service }}
         - {port: 9292}

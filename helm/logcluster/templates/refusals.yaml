@@ -27,11 +27,11 @@
 {{- if and ($.Values.console).enabled (or (eq .name "console") (eq (int .port) 9292)) }}
 {{- fail (printf "Listener %s conflicts with the console, which uses the name console and port 9292. Change the listener's name or port." .name) }}
 {{- end }}
-{{- if and ($.Values.amqp).listener (or (eq .name "amqp") (has (int .port) (list 5671 5672 15671 15672))) }}
-{{- fail (printf "Listener %s conflicts with AMQP, which uses the name amqp and the RabbitMQ ports. Change the listener's name or port." .name) }}
+{{- $listener := . }}
+{{- range include "logcluster.features" $ | fromJsonArray }}
+{{- if or (eq $listener.name .name) (has (float64 $listener.port) .reserved) }}
+{{- fail (printf "Listener %s conflicts with %s, which uses the name %s and %s. Change the listener's name or port." $listener.name .title .name .reservedText) }}
 {{- end }}
-{{- if and ($.Values.schemaRegistry).enabled (or (eq .name "schemas") (eq (int .port) 8081)) }}
-{{- fail (printf "Listener %s conflicts with the schema registry, which uses the name schemas and port 8081. Change the listener's name or port." .name) }}
 {{- end }}
 {{- if has (int .port) (list 9091 9093 9464) }}
 {{- fail (printf "Listener %s uses the reserved port %v. Choose another port: the nodes use 9091 for replication, 9093 for controllers and 9464 for HTTP." .name .port) }}
@@ -195,7 +195,9 @@
 {{- fail (printf "The config setting %s contains a secret, which would be exposed in a ConfigMap. Load it from a Secret with env, and refer to it as ${env:NAME}." $key) }}
 {{- end }}
 {{- end }}
-{{- if and (or (.Values.amqp).listener (.Values.amqp).management) (not (include "logcluster.amqp" .)) }}
+{{- $listenerNames := list }}
+{{- range .Values.listeners }}{{ $listenerNames = append $listenerNames .name }}{{ end }}
+{{- if and (or (.Values.amqp).listener (.Values.amqp).management) (not (has (.Values.amqp.listener | default "") $listenerNames)) }}
 {{- fail "amqp.listener does not match any listener. Set it to a name from listeners." }}
 {{- end }}
 {{- with .Values.bucket }}

@@ -20,13 +20,8 @@
 {{- if include "logcluster.consoleHasTls" . }}
 {{- $hosts = concat $hosts (include "logcluster.consoleHosts" . | splitList ",") }}
 {{- end }}
-{{- if and (.Values.schemaRegistry).enabled .Values.schemaRegistry.tls }}
-{{- range list "" (print "." .Release.Namespace) (print "." .Release.Namespace ".svc") (print "." .Release.Namespace ".svc.cluster.local") }}
-{{- $hosts = append $hosts (print (include "logcluster.name" $) "-schemas" .) }}
-{{- end }}
-{{- end }}
-{{- with include "logcluster.amqp" . | fromYaml }}
-{{- if .tls }}{{ $hosts = concat $hosts .hosts }}{{ end }}
+{{- range include "logcluster.features" . | fromJsonArray }}
+{{- if .tls }}{{ $hosts = concat $hosts (include "logcluster.featureHosts" (list $ .name) | splitList ",") }}{{ end }}
 {{- end }}
 {{- $names := list }}
 {{- $addresses := list }}
