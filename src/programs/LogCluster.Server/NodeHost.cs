@@ -1,4 +1,5 @@
 using LogCluster.Broker;
+using LogCluster.Core.Buffers;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.Node.Settings;
@@ -31,6 +32,8 @@ internal static class NodeHost
         try
         {
             PoolThreads.Reserve();
+            var limits = SystemLimits.Claim();
+            BytePool.FitHeap(limits.MemoryBytes, Environment.ProcessorCount);
             // A mistyped address must stop the start, not only the console.
             NodeConsole.AddressOf(config);
             ManagementPort.AddressOf(config);
@@ -49,7 +52,7 @@ internal static class NodeHost
             )
             {
                 Version = ServerVersion.Text,
-                Limits = SystemLimits.Claim(),
+                Limits = limits,
                 Modules = NodeModules.Create(rabbit?.InstallationFor(config)),
                 OpenS3 = static location => new S3Store(location),
             };

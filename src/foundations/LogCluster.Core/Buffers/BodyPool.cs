@@ -69,10 +69,16 @@ public sealed class BodyPool(long idleBytesMax)
     {
         if (bytes < PooledBytesMin)
             return new byte[bytes];
+        return new Lease(new(this, RentArray(bytes))).Memory[..bytes];
+    }
+
+    /// <summary>Returns an array of at least this size without a lease. Its one owner passes it to <see cref="Return"/>.</summary>
+    internal byte[] RentArray(int bytes)
+    {
         var step = Math.Max(1, (1 << BitOperations.Log2((uint)bytes)) / SizeSteps);
         var array = TakeIdle(bytes) ?? GC.AllocateUninitializedArray<byte>(checked(bytes + step - 1) / step * step);
         Interlocked.Add(ref _leasedBytes, array.Length);
-        return new Lease(new(this, array)).Memory[..bytes];
+        return array;
     }
 
     /// <summary>Returns a copy that the caller must release.</summary>
@@ -117,7 +123,7 @@ public sealed class BodyPool(long idleBytesMax)
         return array;
     }
 
-    private void Return(byte[] array)
+    internal void Return(byte[] array)
     {
         BytePool.OnLoanEnded(array);
         Interlocked.Add(ref _leasedBytes, -array.Length);

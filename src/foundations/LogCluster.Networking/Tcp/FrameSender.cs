@@ -1,4 +1,4 @@
-using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Wire;
 
 namespace LogCluster.Networking.Tcp;

@@ -1,4 +1,5 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 
 namespace LogCluster.Networking.Tcp;
 

@@ -1,3 +1,5 @@
+using LogCluster.Core.Buffers;
+
 namespace LogCluster.Records.Compression;
 
 /// <summary>Pooled memory that grows as bytes are added. Not thread-safe. The owner disposes it, or takes its array.</summary>

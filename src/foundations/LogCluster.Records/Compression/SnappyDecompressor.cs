@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using LogCluster.Core.Buffers;
 
 namespace LogCluster.Records.Compression;
 

@@ -1,3 +1,4 @@
+using LogCluster.Core.Buffers;
 using LogCluster.Records.Compression;
 
 namespace LogCluster.Records;

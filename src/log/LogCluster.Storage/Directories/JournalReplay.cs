@@ -1,3 +1,4 @@
+using LogCluster.Core.Buffers;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Journals;
 

@@ -1,3 +1,5 @@
+using LogCluster.Core.Buffers;
+
 namespace LogCluster.Storage;
 
 /// <summary>

@@ -1,8 +1,10 @@
+using System.Buffers;
+using System.Numerics;
+
 // The one place that may use the shared pool.
 #pragma warning disable RS0030
-using System.Buffers;
 
-namespace LogCluster.Core;
+namespace LogCluster.Core.Buffers;
 
 /// <summary>
 /// Lends byte arrays. Huge ones bypass the pool, which would keep several of each size for each thread and processor: six requests of 62 MB
@@ -30,8 +32,29 @@ public static class BytePool
     /// <summary>The returned huge arrays, oldest first. The next full garbage collection frees them.</summary>
     private static readonly List<WeakReference<byte[]>> Huge = [];
 
+    /// <summary>The largest array from the runtime's shared pool. <see cref="_bounded"/> lends the sizes in between.</summary>
+    private static volatile int _sharedBytesMax = PooledBytesMax;
+    private static BodyPool? _bounded;
+
+    /// <summary>
+    /// Limits the idle arrays of this process to about an eighth of the heap. The shared pool rounds sizes up to a power of two, and
+    /// retains 32 arrays per size and processor, which can fill a small heap. Call it once, at startup.
+    /// </summary>
+    public static void FitHeap(long heapBytes, int processorCount)
+    {
+        const int SharedBytesMin = 128 << 10;
+        const long IdleBytesMax = 256L << 20;
+        // All smaller sizes together retain as much as the largest.
+        var affordableBytes = heapBytes / 16 / (2 * 32 * processorCount);
+        _bounded = new(Math.Min(heapBytes / 16, IdleBytesMax));
+        _sharedBytesMax = 1 << BitOperations.Log2((ulong)Math.Clamp(affordableBytes, SharedBytesMin, _sharedBytesMax));
+    }
+
     /// <summary>An array with any content, which may be longer. The caller returns it.</summary>
-    public static byte[] Rent(int bytesMin) => bytesMin > PooledBytesMax ? RentHuge(bytesMin) : ArrayPool<byte>.Shared.Rent(bytesMin);
+    public static byte[] Rent(int bytesMin) =>
+        bytesMin <= _sharedBytesMax ? ArrayPool<byte>.Shared.Rent(bytesMin)
+        : bytesMin <= PooledBytesMax ? _bounded!.RentArray(bytesMin)
+        : RentHuge(bytesMin);
 
     /// <summary>Does nothing for an empty array.</summary>
     public static void Return(byte[] array)
@@ -39,6 +62,8 @@ public static class BytePool
         OnLoanEnded(array);
         if (array.Length > PooledBytesMax)
             ReturnHuge(array);
+        else if (array.Length > _sharedBytesMax)
+            _bounded!.Return(array);
         else if (array.Length > 0)
             ArrayPool<byte>.Shared.Return(array);
     }
