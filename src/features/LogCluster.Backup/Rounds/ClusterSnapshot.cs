@@ -37,6 +37,7 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
     /// <summary>Returns the restore point, which lacks the new records, and the metadata that belongs to it.</summary>
     public async Task<(RestorePoint Point, MetadataImage Image)> TakeAsync()
     {
+        RequireMemory();
         var first = await node.FetchImageAsync();
         var stuck = ByTopic(await AwaitMarkersAsync(first));
         FollowTopics(first);
@@ -98,6 +99,23 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
             );
             await MarkAsync(second, RpcCalls.CaptureEndOffsets);
         }
+    }
+
+    /// <summary>
+    /// Throws <see cref="IOException"/> if the heap cannot hold a restore point, which is built outside the memory pools. The estimate
+    /// omits the groups of other brokers.
+    /// </summary>
+    private void RequireMemory()
+    {
+        // The previous restore point, the new one, and the buffers that encode it.
+        const int CopyCount = 4;
+        var budgets = node.Runtime.Budgets;
+        var neededBytes = CopyCount * node.StatePools.Sum(pool => pool.UsedBytes);
+        if (neededBytes + budgets.All.Sum(pool => pool.UsedBytes) > budgets.HeapBytes / 4 * 3)
+            throw new IOException(
+                $"broker {node.Self} has too little free memory to copy the groups and AMQP declarations; "
+                    + "delete unused ones, or give it more memory"
+            );
     }
 
     /// <summary>Groups the missing markers by topic. Throws <see cref="IOException"/> if committed offsets lack one.</summary>

@@ -39,6 +39,9 @@ public sealed class BackupContext
     /// <summary>The pool for records being backed up or restored. When it is exhausted, the transfers take turns.</summary>
     public required MemoryBudget Memory { get; init; }
 
+    /// <summary>The pools of the stored state that each restore point copies: groups and AMQP declarations.</summary>
+    public required IReadOnlyList<MemoryBudget> StatePools { get; init; }
+
     public required BackupFailpoints Failpoints { get; init; }
 
     /// <summary>Returns the queue service, and builds it on first use.</summary>

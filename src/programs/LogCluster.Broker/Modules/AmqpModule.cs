@@ -67,6 +67,8 @@ internal sealed class NodeAmqp(ModuleHost host, AmqpBudgets budgets, Installatio
     private MetadataImage? _image;
     private volatile QueueNode? _built;
 
+    public AmqpBudgets Budgets => budgets;
+
     private MetadataImage Image => host.Node.Replication.Image;
 
     /// <inheritdoc cref="QueueNode.Outage"/>

@@ -51,6 +51,7 @@ internal sealed class BackupModule : INodeModule
             Failpoints = node.Probe.Backup,
             Repositories = host.Own(new RepositoryCache(host.OpenStore, node.Runtime.Time, host.Stopping)),
             Memory = memory,
+            StatePools = [host.Budgets.Groups, host.Parts.Require<NodeAmqp>().Budgets.AmqpObjects],
             Stopping = host.Stopping,
         };
     }
