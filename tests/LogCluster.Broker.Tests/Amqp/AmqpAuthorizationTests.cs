@@ -35,6 +35,16 @@ public sealed class AmqpAuthorizationTests : IDisposable
         });
 
     [Fact]
+    public void Guesses_at_unknown_names_do_not_delay_a_first_connection() =>
+        _broker.Run(async () =>
+        {
+            var guesses = Enumerable.Range(0, 40).Select(i => _broker.OpenAmqpAsync(new($"stranger{i}", "p")).RefusalAsync()).ToList();
+            await Task.WhenAny(guesses);
+            await _broker.OpenAmqpAsync(new("admin", "p"));
+            Assert.Contains(320, await Task.WhenAll(guesses));
+        });
+
+    [Fact]
     public void A_message_names_no_other_user() =>
         Run(
             async (shop, _) =>

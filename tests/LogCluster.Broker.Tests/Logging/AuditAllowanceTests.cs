@@ -21,8 +21,7 @@ public sealed class AuditAllowanceTests
 
     private void AssertLogged(string text) => Assert.Single(_log, line => line.Message.Contains(text, StringComparison.Ordinal));
 
-    [Fact]
-    public async Task No_noise_hides_the_guesses_at_a_user()
+    private NodeAuthentication OpenAuthentication()
     {
         var config = NodeConfig.Of(
             ("listeners", "SASL_PLAINTEXT://:1"),
@@ -32,6 +31,24 @@ public sealed class AuditAllowanceTests
         );
         var node = new NodeAuthentication(config, _time, OpenLog(), meter: null);
         node.Open(NodeSettings.From(config, "/"));
+        return node;
+    }
+
+    [Fact]
+    public async Task Guesses_at_unknown_names_lock_out_no_HTTP_user()
+    {
+        var node = OpenAuthentication();
+        var guesses = Enumerable.Range(0, 60).Select(i => LogInAsync($"stranger{i}")).ToList();
+        Assert.Equal(LoginOutcome.Withheld, await guesses[^1]);
+        Assert.Equal(LoginOutcome.Admitted, await LogInAsync("admin"));
+
+        Task<LoginOutcome> LogInAsync(string user) => node.LogInOverHttpAsync(new("10.0.0.1", 7), user, "right", default);
+    }
+
+    [Fact]
+    public async Task No_noise_hides_the_guesses_at_a_user()
+    {
+        var node = OpenAuthentication();
         for (var i = 0; i < 20_000; i++)
             node.ReportRefusal("SSL", new($"10.0.0.{i % 250}", i), $"The certificate CN={i} is not trusted.");
         var guesses = Enumerable.Range(0, 2_000).Select(i => LogInAsync("10.0.0.1", $"{i}")).ToList();

@@ -226,6 +226,22 @@ public sealed class SaslTests : IAsyncLifetime
         Assert.Equal("User:alice", await Server.TryAsync(Login(mechanism)));
     }
 
+    [Theory]
+    [InlineData("PLAIN")]
+    [InlineData("SCRAM-SHA-256")]
+    [InlineData("SCRAM-SHA-512")]
+    public async Task Guesses_at_unknown_names_lock_out_no_user_and_reveal_none(string mechanism)
+    {
+        for (var guess = 0; guess < 16; guess++)
+            Assert.EndsWith(Refused, await Server.TryAsync(Login(mechanism, $"stranger{guess}")), StringComparison.Ordinal);
+        for (var guess = 0; guess < 10; guess++)
+            _ = Server.Guesses.TryWaitAsync("127.0.0.1", "stranger", isWrong: true, isKnown: false);
+        Assert.Equal("User:alice", await Server.TryAsync(Login(mechanism)));
+        Assert.DoesNotContain(Refused, await Server.TryAsync(Login(mechanism, "stranger")), StringComparison.Ordinal);
+        Assert.DoesNotContain(Refused, await Server.TryAsync(Login(mechanism, password: "typo")), StringComparison.Ordinal);
+        Assert.Equal("User:alice", await Server.TryAsync(Login(mechanism)));
+    }
+
     [Fact]
     public async Task A_deleted_token_loses_its_connections()
     {

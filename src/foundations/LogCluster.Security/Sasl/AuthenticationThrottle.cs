@@ -12,6 +12,11 @@ namespace LogCluster.Security.Sasl;
 /// beyond a burst, so more connections bring no more guesses. A right password waits as long as a wrong one, or silence would be a
 /// response. Many clients may share an address, so only the names that failed from there wait, until those are so many that all do.
 /// A name that has authenticated from the address, and has not failed there since, is exempt.
+/// <para>
+/// A guess at an unknown name cannot succeed, so it must not delay any user. Each address therefore has two buckets. The first counts
+/// only guesses at existing users, and delays every outcome. The second counts all guesses, and delays only failures, so that a failure
+/// does not reveal whether its name exists.
+/// </para>
 /// </remarks>
 public sealed class AuthenticationThrottle(TimeProvider time)
 {
@@ -32,14 +37,16 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     private static readonly TimeSpan DelayMax = TimeSpan.FromSeconds(5);
 
     private readonly long _startedAt = time.GetTimestamp();
-    private readonly Dictionary<string, Debt> _debts = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Debt> _debtsForUsers = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Debt> _debtsForAllNames = new(StringComparer.Ordinal);
     private readonly HashSet<(string Network, string User)> _exempt = [];
 
     /// <summary>Counts a login, and waits until its client may learn the outcome. False if it must never learn it.</summary>
     /// <param name="user">The name that the client gave, whether it exists or not.</param>
-    public async Task<bool> TryWaitAsync(string host, string user, bool isWrong)
+    /// <param name="isKnown">Whether a user has that name.</param>
+    public async Task<bool> TryWaitAsync(string host, string user, bool isWrong, bool isKnown = true)
     {
-        var delay = Record(NetworkOf(host), user, isWrong);
+        var delay = Record(NetworkOf(host), user, isWrong, isKnown);
         if (delay > DelayMax)
             return false;
         if (delay > TimeSpan.Zero)
@@ -48,14 +55,17 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     }
 
     /// <summary>Records an attempt and returns its delay.</summary>
-    private TimeSpan Record(string network, string user, bool isWrong)
+    private TimeSpan Record(string network, string user, bool isWrong, bool isKnown)
     {
-        lock (_debts)
+        lock (_exempt)
         {
             var wasExempt = isWrong ? _exempt.Remove((network, user)) : _exempt.Contains((network, user));
             if (wasExempt && !isWrong)
                 return TimeSpan.Zero;
-            var delay = Charge(network, StringComparer.Ordinal.GetHashCode(user), isWrong, wasExempt);
+            var name = StringComparer.Ordinal.GetHashCode(user);
+            var delay = isKnown ? Charge(_debtsForUsers, network, name, isWrong, wasExempt) : TimeSpan.Zero;
+            if (isWrong)
+                delay = TimeSpan.FromTicks(Math.Max(delay.Ticks, Charge(_debtsForAllNames, network, name, isWrong, wasExempt).Ticks));
             // A withheld success earns no exemption, or the next attempt would reveal it.
             if (isWrong || delay > DelayMax)
                 return delay;
@@ -66,17 +76,17 @@ public sealed class AuthenticationThrottle(TimeProvider time)
         }
     }
 
-    private TimeSpan Charge(string network, int name, bool isWrong, bool wasExempt)
+    private TimeSpan Charge(Dictionary<string, Debt> debts, string network, int name, bool isWrong, bool wasExempt)
     {
         var now = time.GetElapsedTime(_startedAt);
-        if (!_debts.TryGetValue(network, out var debt) || debt.PaidAt <= now)
+        if (!debts.TryGetValue(network, out var debt) || debt.PaidAt <= now)
         {
             if (!isWrong)
                 return TimeSpan.Zero;
             // A guesser with so many addresses gains little by this, and a bucket for all the rest would slow everybody.
-            if (_debts.Count == AddressesMax)
-                _debts.Clear();
-            _debts[network] = debt = new Debt { PaidAt = now };
+            if (debts.Count == AddressesMax)
+                debts.Clear();
+            debts[network] = debt = new Debt { PaidAt = now };
         }
 
         var isSuspect = debt.Names.Count == NamesMax || debt.Names.Contains(name);

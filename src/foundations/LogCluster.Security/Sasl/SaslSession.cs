@@ -74,7 +74,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         catch (LoginException e)
         {
             RefusedUser = e.Guess is { IsKnown: true } ? user : null;
-            if (e.Guess is not null && !await guesses.TryWaitAsync(host, user, isWrong: true))
+            if (e.Guess is { } guess && !await guesses.TryWaitAsync(host, user, isWrong: true, guess.IsKnown))
                 return Withhold(RefusedUser);
             Refusal = e.Message;
             return LoginOutcome.Refused;
@@ -140,7 +140,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
             if (e.Guess is var (user, isKnown))
             {
                 RefusedUser = isKnown ? user : null;
-                if (!await guesses.TryWaitAsync(host, user, isWrong: true))
+                if (!await guesses.TryWaitAsync(host, user, isWrong: true, isKnown))
                     return TurnAway(RefusedUser);
             }
 

@@ -117,10 +117,10 @@ public sealed class NodeAuthentication
             return LoginOutcome.Refused;
         }
 
-        var mayLearn = await _guesses.TryWaitAsync(remote.Host, user, isWrong: !isRight);
+        var isKnown = isRight || servers.Exists(sasl => sasl.Knows(user));
+        var mayLearn = await _guesses.TryWaitAsync(remote.Host, user, isWrong: !isRight, isKnown);
         if (mayLearn && isRight)
             return LoginOutcome.Admitted;
-        var isKnown = servers.Exists(sasl => sasl.Knows(user));
         var reason = mayLearn ? SaslNames.WrongPassword(user, isKnown).Message : AuthenticationThrottle.Refusal;
         ReportRefusal(HttpListener, remote, reason, isKnown ? user : null);
         await Task.Delay(RefusalDelay, _time, CancellationToken.None);
