@@ -56,7 +56,7 @@ internal static class RestorePointCodec
         var length = rest.Length - (header.StartsWith(SignedMagic) ? SignatureBytes : 0);
         if (length < sizeof(uint) || Crc32C.Compute(rest) != BinaryPrimitives.ReadUInt32BigEndian(header[ChecksumAt..]))
             return null;
-        return VersionPrefix.Decode<RestorePoint>(Decompress(rest, length)) is { } point
+        return VersionPrefix.Decode<RestorePoint>(Decompress(rest, length), entriesMax: int.MaxValue) is { } point
             ? (point, rest.AsMemory(0, length), rest[length..])
             : null;
     }

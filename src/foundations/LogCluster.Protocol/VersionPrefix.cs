@@ -8,6 +8,12 @@ namespace LogCluster.Protocol;
 /// </summary>
 public static class VersionPrefix
 {
+    /// <summary>
+    /// The default entry limit. A message inside a bytes field escapes the limit of its request, and needs many times its size when it is
+    /// decoded. The state of the largest queue fits.
+    /// </summary>
+    public const int EntriesMax = 4 * WireLimits.ArrayElementsMax;
+
     public static void Write<T>(WireWriter writer, T message, short version)
         where T : IMessage
     {
@@ -41,9 +47,13 @@ public static class VersionPrefix
     /// Decodes a message that begins with its version. Null without bytes, or if they cannot be read. Fields of bytes are slices of them.
     /// </summary>
     public static T? Decode<T>(ReadOnlyMemory<byte> bytes)
+        where T : class, IMessage<T> => Decode<T>(bytes, EntriesMax);
+
+    /// <summary>Decodes a message with another entry limit.</summary>
+    public static T? Decode<T>(ReadOnlyMemory<byte> bytes, int entriesMax)
         where T : class, IMessage<T>
     {
-        var reader = new WireReader(bytes);
+        var reader = new WireReader(bytes) { EntriesMax = entriesMax };
         var message = Read<T>(ref reader, out _);
         return reader.Failed ? null : message;
     }
@@ -52,7 +62,7 @@ public static class VersionPrefix
     public static T DecodeRecord<T>(ReadOnlyMemory<byte> bytes, out short version)
         where T : IMessage<T>
     {
-        var reader = new WireReader(bytes);
+        var reader = new WireReader(bytes) { EntriesMax = EntriesMax };
         var message = Read<T>(ref reader, out version);
         return reader.Failed ? throw new InvalidDataException($"The record cannot be read: {reader.Error}.") : message;
     }

@@ -148,6 +148,7 @@ public sealed class WireCompatibilityTests
         )
             Assert.NotEqual(field.GetValue(new TRequest()), field.GetValue(request));
         Assert.Equal(BytesOf(hex), VersionPrefix.Decode<RpcEnvelope>(call.WriteRequest(request).Rpc)!.Body.ToArray());
-        Assert.Equal(VersionPrefix.Encode(request), VersionPrefix.Encode(call.DecodeRequest(BytesOf(hex))));
+        var reader = new WireReader(BytesOf(hex));
+        Assert.Equal(VersionPrefix.Encode(request), VersionPrefix.Encode(call.ReadRequest(ref reader)));
     }
 }

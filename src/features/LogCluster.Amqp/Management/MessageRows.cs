@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
+using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp.Management;
@@ -14,6 +15,9 @@ internal sealed class MessageRows : IDisposable
     private const int SegmentBytes = 4 << 10;
 
     private const int PartBytesMin = 32 << 10;
+
+    /// <summary>The limit of a response that cannot be streamed. The transport copies it several times.</summary>
+    private const int BufferedBytesMax = 1 << 20;
 
     private readonly ArrayBufferWriter<byte> _part = new();
     private readonly Utf8JsonWriter _json;
@@ -50,11 +54,19 @@ internal sealed class MessageRows : IDisposable
         _json.WriteEndObject();
     }
 
-    /// <summary>Sends all that was written, if the transport can stream.</summary>
+    /// <summary>Sends all that was written, if the transport can stream. Otherwise throws if the response is too large.</summary>
     public async Task FlushAsync()
     {
         if (_request.SendPartAsync is not { } send)
+        {
+            if (_part.WrittenCount + _json.BytesPending > BufferedBytesMax)
+                throw AmqpException.Precondition(
+                    $"a get on the Kafka port returns at most {BufferedBytesMax} bytes, so the messages were requeued; "
+                        + "lower count, set truncate, or use the management port"
+                );
             return;
+        }
+
         await _json.FlushAsync();
         await send(_part.WrittenMemory);
         _part.ResetWrittenCount();

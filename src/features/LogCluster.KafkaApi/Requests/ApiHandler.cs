@@ -7,6 +7,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Node.Controllers;
 using LogCluster.Node.Quotas;
+using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 
@@ -31,12 +32,6 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     where TRequest : class, IRequest<TRequest, TResponse>
     where TResponse : class, IMessage<TResponse>
 {
-    /// <summary>Usual requests have fewer entries, and count in the budget only with their bytes.</summary>
-    private const int UncountedEntriesMax = 256;
-
-    /// <summary>An estimate of what one entry costs a coordinator or the controller.</summary>
-    private const int EntryMicroseconds = 2;
-
     public ApiKey Key => TRequest.Key;
 
     public virtual bool IsPipelined => false;
@@ -96,10 +91,6 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
             throw new InvalidFrameException(
                 $"A request of {Key} version {context.Version} is malformed: {reader.Error} at byte {reader.Position}."
             );
-        if (reader.EntryCount <= UncountedEntriesMax)
-            return RespondAsync(request, context);
-
-        context.Usage?.Charge(TimeSpan.FromMicroseconds((long)reader.EntryCount * EntryMicroseconds));
         var memory = context.HoldEntriesAsync(reader.EntryCount);
         if (memory.IsCompletedSuccessfully)
             return RespondAsync(request, context);
@@ -208,9 +199,15 @@ public sealed class RequestContext(
     Connection connection,
     Caller caller,
     PooledBuffer frame
-)
+) : IRpcCarrier
 #pragma warning restore CA1001
 {
+    /// <summary>Usual requests have fewer entries, and count in the budget only with their bytes.</summary>
+    private const int UncountedEntriesMax = 256;
+
+    /// <summary>An estimate of what one entry costs a coordinator or the controller.</summary>
+    private const int EntryMicroseconds = 2;
+
     private static readonly string[] ApiNames =
     [
         .. Enumerable.Range(0, (int)Enum.GetValues<ApiKey>()[^1] + 1).Select(key => ((ApiKey)key).ToString()),
@@ -271,7 +268,17 @@ public sealed class RequestContext(
     public int RequestBytes => frame.Length;
 
     /// <summary>Completes when the budget of the frame has granted the memory for so many decoded entries and their results.</summary>
-    internal Task HoldEntriesAsync(int count) => (_entries = new(count)).AcquireAsync(frame);
+    public Task HoldEntriesAsync(int count)
+    {
+        if (count <= UncountedEntriesMax)
+            return Task.CompletedTask;
+        Usage?.Charge(TimeSpan.FromMicroseconds((long)count * EntryMicroseconds));
+        // The entries of an internal call replace the few of its carrier.
+        _entries?.Dispose();
+        return (_entries = new(count)).AcquireAsync(frame);
+    }
+
+    int IRpcCarrier.EntriesMax => Table.EntriesMax;
 
     internal bool HasManyEntries => _entries is not null;
 
@@ -300,7 +307,7 @@ public sealed class RequestContext(
     internal async ValueTask<IMessage> ServeAsync(IncomingRpc rpc)
     {
         Name = Table.Rpc!.Find(rpc.Id)!.Name;
-        return rpc.WriteResponse(await Table.Rpc.ServeAsync(rpc, Sender, RequestBytes));
+        return rpc.WriteResponse(await Table.Rpc.ServeAsync(rpc, this));
     }
 
     internal void End()

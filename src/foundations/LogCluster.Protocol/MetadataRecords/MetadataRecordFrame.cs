@@ -24,6 +24,13 @@ public static class MetadataRecordFrame
     public static IMetadataRecord? Read(ReadOnlyMemory<byte> value, out short version, out WireError error)
     {
         var reader = new WireReader(value);
+        var record = Read(ref reader, out version);
+        error = reader.Error;
+        return record;
+    }
+
+    internal static IMetadataRecord? Read(ref WireReader reader, out short version)
+    {
         var frameVersion = reader.ReadUnsignedVarint();
         var type = ReadShort(ref reader);
         version = ReadShort(ref reader);
@@ -31,7 +38,6 @@ public static class MetadataRecordFrame
             reader.Fail(WireError.UnsupportedVersion);
         var record = reader.Failed ? null : MetadataRecordDecoder.Read((MetadataRecordType)type, version, ref reader);
         reader.ExpectEnd();
-        error = reader.Error;
         return reader.Failed ? null : record;
     }
 

@@ -1,3 +1,5 @@
+using LogCluster.Core.Wire;
+
 namespace LogCluster.Protocol.Rpc;
 
 /// <summary>
@@ -92,6 +94,5 @@ internal sealed class BackupLayout<TRequest>(Func<TRequest, PackedBackupRequest>
 {
     public byte[] Encode(TRequest request) => VersionPrefix.Encode(pack(request));
 
-    public TRequest? Decode(ReadOnlyMemory<byte> bytes) =>
-        VersionPrefix.Decode<PackedBackupRequest>(bytes) is { } packed ? unpack(packed) : null;
+    public TRequest Read(ref WireReader reader) => unpack(VersionPrefix.Read<PackedBackupRequest>(ref reader, out _));
 }

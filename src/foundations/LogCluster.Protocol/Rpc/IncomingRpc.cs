@@ -1,3 +1,7 @@
+using LogCluster.Core;
+using LogCluster.Core.Wire;
+using LogCluster.Protocol.MetadataRecords;
+
 namespace LogCluster.Protocol.Rpc;
 
 /// <summary>An internal call inside a Kafka request, in the envelope or as a link frame. Valid as long as the request buffer.</summary>
@@ -10,6 +14,9 @@ public sealed class IncomingRpc
 
     public RpcId Id { get; }
 
+    /// <summary>The sender has applied the cluster metadata below this offset; 0 if unknown.</summary>
+    public long MetadataOffset => _envelope?.MetadataOffset ?? 0;
+
     /// <summary>Returns the call that a request carries, without decoding its body; null for an ordinary Kafka request.</summary>
     public static IncomingRpc? Find(IRequest request)
     {
@@ -20,11 +27,25 @@ public sealed class IncomingRpc
             : null;
     }
 
-    /// <summary>Decodes the request and the sender's metadata offset. The request is null if it is malformed.</summary>
-    public (IMessage? Request, long MetadataOffset) ReadRequest(RpcCall call) =>
-        _envelope is null
-            ? (new LinkFrameRequest { Frame = ((ReadShareGroupStateSummaryRequest)_carrier).AmqpFrame }, 0)
-            : (call.DecodeRequest(_envelope.Body.ToArray()), _envelope.MetadataOffset);
+    /// <summary>Decodes a copy of the request, which is valid only without an error.</summary>
+    /// <param name="entriesMax">The limit of array elements and tagged fields, including those of nested metadata records.</param>
+    public (IMessage Request, int EntryCount, WireError Error) ReadRequest(RpcCall call, int entriesMax)
+    {
+        if (_envelope is null)
+            return (new LinkFrameRequest { Frame = ((ReadShareGroupStateSummaryRequest)_carrier).AmqpFrame }, 0, WireError.None);
+        var reader = new WireReader(_envelope.Body.ToArray()) { EntriesMax = entriesMax };
+        var request = call.ReadRequest(ref reader);
+        var entryCount = reader.EntryCount;
+        var records = (request as RestoreMetadataRequest)?.Records ?? (request as AlterAmqpCatalogRequest)?.Records;
+        for (var i = 0; i < records?.Count && !reader.Failed; i++)
+        {
+            reader = new(records[i]) { EntriesMax = entriesMax - entryCount };
+            _ = MetadataRecordFrame.Read(ref reader, out _);
+            entryCount += reader.EntryCount;
+        }
+
+        return (request, entryCount, reader.Error);
+    }
 
     /// <summary>Returns the Kafka response that carries a result, in the encoding of the request.</summary>
     public IMessage WriteResponse(RpcResult<IMessage> result)
@@ -34,7 +55,8 @@ public sealed class IncomingRpc
         var reply = new RpcReply
         {
             ErrorCode = result.Code,
-            ErrorMessage = result.Error?.Message,
+            // A message may quote a name of the maximum length.
+            ErrorMessage = result.Error?.Message is { } text ? Excerpt.OfBytes(text, WireLimits.StringBytesMax - 100) : null,
             Body = VersionPrefix.Encode(result.Response),
         };
         return new DescribeClusterResponse { Rpc = VersionPrefix.Encode(reply) };

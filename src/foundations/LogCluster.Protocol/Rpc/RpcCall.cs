@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using LogCluster.Core;
+using LogCluster.Core.Wire;
 
 namespace LogCluster.Protocol.Rpc;
 
@@ -21,7 +22,7 @@ public abstract class RpcCall(RpcId id, RpcPermission permission, int requestByt
 
     public RpcRetry Retry => retry;
 
-    internal abstract IMessage? DecodeRequest(ReadOnlyMemory<byte> bytes);
+    internal abstract IMessage ReadRequest(ref WireReader reader);
 }
 
 /// <summary>An internal call with its request and response types.</summary>
@@ -58,12 +59,13 @@ public sealed class RpcCall<TRequest, TResponse>(
         VersionPrefix.Decode<RpcReply>(carrier.Rpc.ToArray()) switch
         {
             { ErrorCode: not ErrorCode.None } failed => new Fault(failed.ErrorCode, failed.ErrorMessage),
-            { } reply when VersionPrefix.Decode<TResponse>(reply.Body) is { } response => new RpcResult<TResponse>(response),
+            { } reply when VersionPrefix.Decode<TResponse>(reply.Body, entriesMax: int.MaxValue) is { } response =>
+                new RpcResult<TResponse>(response),
             _ => RpcClient.Unsupported,
         };
 
-    internal override IMessage? DecodeRequest(ReadOnlyMemory<byte> bytes) =>
-        Layout is null ? VersionPrefix.Decode<TRequest>(bytes) : Layout.Decode(bytes);
+    internal override IMessage ReadRequest(ref WireReader reader) =>
+        Layout is null ? VersionPrefix.Read<TRequest>(ref reader, out _) : Layout.Read(ref reader);
 }
 
 /// <summary>The permission that the sender of a call requires.</summary>

@@ -1,5 +1,7 @@
 using LogCluster.Core;
+using LogCluster.Core.Buffers;
 using LogCluster.Core.Security;
+using LogCluster.Core.Wire;
 using LogCluster.Networking;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol;
@@ -14,7 +16,18 @@ namespace LogCluster.Node.Rpc;
 /// </summary>
 public sealed class RpcTable(Authorizer authorizer)
 {
+    /// <summary>The estimated memory of a running call with a small request.</summary>
+    private const long CallBytes = 1 << 20;
+
+    /// <summary>How many times larger a JSON body may become when it is parsed.</summary>
+    private const long ParsedSizeFactor = 12;
+
     private readonly Dictionary<RpcId, (RpcCall Call, Func<IMessage, RpcContext, ValueTask<RpcResult<IMessage>>> Handle)> _rows = [];
+
+    /// <summary>
+    /// Bounds the calls that any user may send. As on the HTTP ports, 64 run at once, and those with large bodies take turns.
+    /// </summary>
+    private readonly MemoryBudget _userCalls = new("calls of users", 64 * CallBytes);
 
     /// <summary>Registers the handler of a call.</summary>
     public void Add<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, RpcContext, Task<RpcResult<TResponse>>> handle)
@@ -42,20 +55,32 @@ public sealed class RpcTable(Authorizer authorizer)
     /// <summary>
     /// Serves a registered call. Errors, besides the handler's: CLUSTER_AUTHORIZATION_FAILED, MESSAGE_TOO_LARGE, INVALID_REQUEST.
     /// </summary>
-    public async ValueTask<RpcResult<IMessage>> ServeAsync(IncomingRpc incoming, Sender sender, int requestBytes)
+    public async ValueTask<RpcResult<IMessage>> ServeAsync(IncomingRpc incoming, IRpcCarrier carrier)
     {
-        var (call, handle) = _rows[incoming.Id];
+        var (call, sender) = (_rows[incoming.Id].Call, carrier.Sender);
         var access = authorizer.AccessOf(sender);
         // Clients treat a denial as final, but retry after a closed connection.
         if (!access.IsUnlimited && !authorizer.IsReady)
             throw new InvalidFrameException($"{sender.Caller.Principal} is not in super.users, and this node has not loaded the ACLs yet.");
         if (FindDenial(call.Permission, access) is { } denial)
             return new Fault(ErrorCode.ClusterAuthorizationFailed, $"{sender.Caller.Principal} {denial}");
-        if (requestBytes > call.RequestBytesMax)
+        if (carrier.RequestBytes > call.RequestBytesMax)
             return new Fault(ErrorCode.MessageTooLarge, $"the {call.Name} request exceeds the limit of {call.RequestBytesMax} bytes");
-        if (incoming.ReadRequest(call) is not ({ } request, var metadataOffset))
-            return new Fault(ErrorCode.InvalidRequest, $"the {call.Name} request is malformed");
-        return await handle(request, new(sender, access, metadataOffset));
+        var context = new RpcContext(sender, access, incoming.MetadataOffset) { Connection = carrier.Connection };
+        if (call.Permission != RpcPermission.PerResource)
+            return await RunAsync(incoming, carrier, context);
+
+        var (share, bytes) = (_userCalls.ShareOf(sender.Caller.Principal), CallBytes + (ParsedSizeFactor * carrier.RequestBytes));
+        await share.AcquireAsync(bytes);
+        try
+        {
+            await carrier.Connection.WaitForResponseMemoryAsync();
+            return await RunAsync(incoming, carrier, context);
+        }
+        finally
+        {
+            share.Release(bytes);
+        }
     }
 
     /// <summary>
@@ -71,6 +96,26 @@ public sealed class RpcTable(Authorizer authorizer)
         return new((TResponse?)response, error);
     }
 
+    private ValueTask<RpcResult<IMessage>> RunAsync(IncomingRpc incoming, IRpcCarrier carrier, RpcContext context)
+    {
+        var (call, handle) = _rows[incoming.Id];
+        var (request, entryCount, error) = incoming.ReadRequest(call, carrier.EntriesMax);
+        if (error == WireError.TooManyEntries)
+            return new(new Fault(ErrorCode.MessageTooLarge, $"the {call.Name} request exceeds the limit of {carrier.EntriesMax} entries"));
+        if (error != WireError.None)
+            return new(new Fault(ErrorCode.InvalidRequest, $"the {call.Name} request is malformed"));
+        var memory = carrier.HoldEntriesAsync(entryCount);
+        return memory.IsCompletedSuccessfully ? handle(request, context) : RunLaterAsync(memory, incoming, carrier.EntriesMax, context);
+    }
+
+    /// <summary>A request that waits for memory retains only its bytes, and is decoded again.</summary>
+    private async ValueTask<RpcResult<IMessage>> RunLaterAsync(Task memory, IncomingRpc incoming, int entriesMax, RpcContext context)
+    {
+        await memory;
+        var (call, handle) = _rows[incoming.Id];
+        return await handle(incoming.ReadRequest(call, entriesMax).Request, context);
+    }
+
     private static string? FindDenial(RpcPermission permission, Access access) =>
         permission switch
         {
@@ -83,4 +128,23 @@ public sealed class RpcTable(Authorizer authorizer)
 
 /// <summary>The sender of an internal call, with its permissions.</summary>
 /// <param name="MetadataOffset">The sender has applied the cluster metadata below this offset; 0 if unknown.</param>
-public readonly record struct RpcContext(Sender Sender, Access Access, long MetadataOffset);
+public readonly record struct RpcContext(Sender Sender, Access Access, long MetadataOffset)
+{
+    public required Connection Connection { get; init; }
+}
+
+/// <summary>The Kafka request that carries an internal call. Its limits also apply to the call.</summary>
+public interface IRpcCarrier
+{
+    Sender Sender { get; }
+
+    Connection Connection { get; }
+
+    int RequestBytes { get; }
+
+    /// <summary>The limit of array elements and tagged fields in one request.</summary>
+    int EntriesMax { get; }
+
+    /// <summary>Acquires the memory for decoded entries, until the request ends.</summary>
+    Task HoldEntriesAsync(int count);
+}
