@@ -66,8 +66,12 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
 
     private void AddStep<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, Task<TResponse>> step)
         where TRequest : class, IMessage<TRequest>
-        where TResponse : class, IMessage<TResponse> =>
-        table.Add(call, (request, context) => RunAsync<TResponse>(context, async () => await step(request)));
+        where TResponse : class, IMessage<TResponse> => table.Add(call, (request, context) => RunAsync<TResponse>(context, async () =>
+            {
+                if (StepValidation.FaultOf(request) is { } fault)
+                    return new Fault(ErrorCode.InvalidRequest, $"the {call.Name} request is invalid: {fault}");
+                return await step(request);
+            }));
 
     private void AddStepWithoutResult<TRequest>(RpcCall<TRequest, EmptyMessage> call, Func<TRequest, Task> step)
         where TRequest : class, IMessage<TRequest> => AddStep(call, async request =>

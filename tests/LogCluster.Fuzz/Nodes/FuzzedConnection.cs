@@ -3,6 +3,7 @@ using LogCluster.Core.Wire;
 using LogCluster.Golden.Messages;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Fuzz.Nodes;
 
@@ -114,7 +115,10 @@ internal sealed class FuzzedConnection : IDisposable
             );
         if (response is BrokerRegistrationResponse { ErrorCode: ErrorCode.None } registered)
             _vocabulary.Broker = (((BrokerRegistrationRequest)expected.Request).BrokerId, registered.BrokerEpoch);
-        _tally.Count(expected.Api.Name, response);
+        if (response is DescribeClusterResponse { Rpc.IsEmpty: false } carrier)
+            _tally.Count($"{IncomingRpc.Find((IRequest)expected.Request)!.Id}", VersionPrefix.Decode<RpcReply>(carrier.Rpc)!);
+        else
+            _tally.Count(expected.Api.Name, response);
         return null;
     }
 

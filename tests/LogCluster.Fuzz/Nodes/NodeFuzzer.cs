@@ -5,6 +5,7 @@ using LogCluster.Core;
 using LogCluster.Networking;
 using LogCluster.Networking.Tcp;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Fuzz.Nodes;
 
@@ -20,6 +21,7 @@ internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : ID
     private const int ChecksPerClientRun = 25;
     private const int ConnectionsMax = 6;
     private const int PendingMax = 8;
+    private const int RequestsPerInternalCall = 4;
 
     /// <summary>Far more than requests may hold at once, and far less than a leak reaches.</summary>
     private const long ResidentBytesMax = 1_500_000_000;
@@ -34,6 +36,8 @@ internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : ID
     private readonly long[] _failures = new long[nodes.Count];
     private IReadOnlyList<ApiInfo> _clientApis = [];
     private IReadOnlyList<ApiInfo> _controllerApis = [];
+    private Queue<RpcCall> _clientCalls = [];
+    private Queue<RpcCall> _controllerCalls = [];
     private RequestMaker? _maker;
 
     public SuccessTally Tally { get; } = new();
@@ -45,6 +49,9 @@ internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : ID
     {
         _maker = new RequestMaker(_random, _vocabulary);
         (_clientApis, _controllerApis) = (await OfferedAsync(nodes[0].Clients), await OfferedAsync(nodes[0].Controllers));
+        (_clientCalls, _controllerCalls) = (await ServedAsync(nodes[0].Clients), await ServedAsync(nodes[0].Controllers));
+        if (RequestMaker.Calls.Except([.. _clientCalls, .. _controllerCalls]).FirstOrDefault() is { } unreached)
+            return $"No listener serves the internal call {unreached.Name}; enable its feature on the fuzzed nodes";
         var clock = Stopwatch.StartNew();
         var polite = nodes.Select(node => new WellBehavedClient(_network, node.Clients)).ToList();
         for (long look = 0; clock.Elapsed < time; look++)
@@ -76,6 +83,30 @@ internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : ID
         return [.. answer.Body.ApiKeys.Select(api => ApiVersions.Get((ApiKey)api.ApiKey))];
     }
 
+    /// <summary>Returns the internal calls of a listener. It responds to those with an error if their body is missing.</summary>
+    private async Task<Queue<RpcCall>> ServedAsync(PeerAddress listener)
+    {
+        using var client = await BrokerClient.ConnectAsync(_network, listener, "fuzz", TimeProvider.System, Wait.LongTimeout);
+        var served = new Queue<RpcCall>();
+        foreach (var call in RequestMaker.Calls)
+        {
+            var probe = new DescribeClusterRequest { Rpc = VersionPrefix.Encode(new RpcEnvelope { Call = call.Id }) };
+            using var response = await client.SendAsync(probe, version: 0, Wait.LongTimeout);
+            if (!response.Body.Rpc.IsEmpty)
+                served.Enqueue(call);
+        }
+
+        return served;
+    }
+
+    /// <summary>Chooses the internal calls in rotation, so that a short run reaches all of them.</summary>
+    private RpcCall NextCall(bool isController)
+    {
+        var calls = isController ? _controllerCalls : _clientCalls;
+        calls.Enqueue(calls.Peek());
+        return calls.Dequeue();
+    }
+
     private async Task<string?> LookAsync()
     {
         for (var i = 0; i < nodes.Count; i++)
@@ -102,13 +133,14 @@ internal sealed class NodeFuzzer(IReadOnlyList<FuzzedNode> nodes, int seed) : ID
     {
         var (connection, isController) = await ConnectionAsync();
         var offered = isController ? _controllerApis : _clientApis;
-        var api = Choose(offered);
+        var call = _random.Next(RequestsPerInternalCall) == 0 ? NextCall(isController) : null;
+        var api = call is null ? Choose(offered) : ApiVersions.Get(ApiKey.DescribeCluster);
         var version = (short)_random.Next(api.LowestVersion, api.HighestStableVersion + 1);
-        var request = _maker!.Make(api, version);
+        var request = call is null ? _maker!.Make(api, version) : _maker!.Make(call);
         var clientId = _random.Next(20) == 0 ? BoundaryValues.Text(_random) : "fuzz";
         var bytes = FuzzedConnection.Encode(api, version, request, clientId, 1);
         _recent.Add(
-            $"{(isController ? "controller" : "client")} {api.Name} {version} ({bytes.Length} bytes) "
+            $"{(isController ? "controller" : "client")} {call?.Name ?? api.Name} {version} ({bytes.Length} bytes) "
                 + $"{Convert.ToHexStringLower(bytes.AsSpan(0, Math.Min(bytes.Length, 600)))}"
         );
         Requests++;
@@ -207,7 +239,12 @@ internal static class NodeRuns
         {
             // On a busy machine the start alone could use up a short run.
             clock.Stop();
-            var nodes = await FuzzedNode.StartAsync(options.Nodes, options.Port ?? FuzzedNode.FreePorts(options.Nodes));
+            var nodes = await FuzzedNode.StartAsync(
+                options.Nodes,
+                options.Port ?? FuzzedNode.FreePorts(options.Nodes),
+                "amqp.listeners=PLAINTEXT://127.0.0.1:0",
+                "schema.registry.listener=127.0.0.1:0"
+            );
             clock.Start();
             try
             {

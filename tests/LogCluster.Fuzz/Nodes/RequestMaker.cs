@@ -6,6 +6,7 @@ using LogCluster.Golden.Messages;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Generator.Model;
 using LogCluster.Protocol.Generator.Parsing;
+using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Fuzz.Nodes;
 
@@ -22,12 +23,22 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     /// <summary>Most requests stay short, so that there are many. Some are as large as possible.</summary>
     private const int LettersMax = 100_000;
 
-    private static readonly string SharedText = File.ReadAllText(
-        Path.Combine(GoldenFiles.RepositoryRoot(), "src/foundations/LogCluster.Protocol/Schemas/Shared.kmsg")
+    private static readonly string SchemaDirectory = Path.Combine(
+        GoldenFiles.RepositoryRoot(),
+        "src/foundations/LogCluster.Protocol/Schemas"
+    );
+
+    private static readonly string SharedText = string.Join(
+        '\n',
+        Directory
+            .EnumerateFiles(SchemaDirectory, "*.kmsg", SearchOption.AllDirectories)
+            .Where(SchemaParser.IsShared)
+            .Select(File.ReadAllText)
     );
 
     public static readonly IReadOnlyDictionary<string, MessageSchema> Schemas = Directory
-        .EnumerateFiles(Path.Combine(GoldenFiles.RepositoryRoot(), "src", "foundations", "LogCluster.Protocol", "Schemas"), "*.kmsg")
+        .EnumerateFiles(SchemaDirectory, "*.kmsg")
+        .Concat(Directory.EnumerateFiles(Path.Combine(SchemaDirectory, "Rpc")))
         .SelectMany(file => SchemaParser.Parse(file, File.ReadAllText(file), SharedText).Messages)
         .ToDictionary(message => message.Name, StringComparer.Ordinal);
 
@@ -38,9 +49,22 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     private int _elementsLeft;
     private int _lettersLeft;
 
-    public IMessage Make(ApiInfo api, short version)
+    /// <summary>Every internal call. A new row is included automatically.</summary>
+    public static IReadOnlyList<RpcCall> Calls { get; } = [.. typeof(RpcCalls).GetProperties().Select(row => (RpcCall)row.GetValue(null)!)];
+
+    public IMessage Make(ApiInfo api, short version) => Make($"{api.Name}Request", version);
+
+    /// <summary>Builds an internal call in its envelope.</summary>
+    public DescribeClusterRequest Make(RpcCall call)
     {
-        var name = $"{api.Name}Request";
+        var request = Make(call.GetType().GetGenericArguments()[0].Name, version: 0);
+        if (request is HttpCall http && !IsOdd)
+            HttpRoutes.Fill(http, isAmqp: call.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp, random);
+        return ((dynamic)call).WriteRequest((dynamic)request);
+    }
+
+    private IMessage Make(string name, short version)
+    {
         (_message, _version, _elementsLeft, _sensible.Api) = (Schemas[name], version, ManyElements * 2, name);
         _lettersLeft = random.Next(100) == 0 ? int.MaxValue : LettersMax;
         _oddity = random.Next(10) switch
@@ -189,7 +213,7 @@ internal sealed class RequestMaker(Random random, Vocabulary vocabulary)
     public static object Number(long value, WireType wire, Type type) =>
         wire switch
         {
-            WireType.Int8 => (sbyte)value,
+            WireType.Int8 => type.IsEnum ? Enum.ToObject(type, (sbyte)value) : (sbyte)value,
             WireType.Int16 => type == typeof(ErrorCode) ? (ErrorCode)(short)value : (short)value,
             WireType.UInt16 => (ushort)value,
             WireType.Int32 => (int)value,

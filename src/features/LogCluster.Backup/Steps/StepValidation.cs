@@ -1,0 +1,29 @@
+using LogCluster.Protocol;
+
+namespace LogCluster.Backup.Steps;
+
+/// <summary>Checks what the backup steps assume of their requests. Without an authorizer, any client can send them.</summary>
+internal static class StepValidation
+{
+    /// <summary>Several times the pack size that the backup coordinator requests.</summary>
+    private const int PackBytesLimit = 32 << 20;
+
+    /// <summary>Returns why a request is invalid, or null.</summary>
+    public static string? FaultOf(IMessage request) =>
+        request switch
+        {
+            UploadPackRequest { BytesMax: <= 0 or > PackBytesLimit } => $"a pack has 1 to {PackBytesLimit} bytes",
+            UploadPackRequest pack when pack.Partitions.Exists(saved => saved.CopiedOffset < 0) => "an offset is negative",
+            CaptureOffsetsRequest step when step.Topics.Exists(topic => topic.Name.Length > byte.MaxValue) => "a topic name is too long",
+            SavedOffsetList { Positions: [] } or SavedShareList { Shares: [] } => "it names no group",
+            SavedShareList list when HasDuplicates(list.Shares.ConvertAll(share => (share.TopicId, share.Partition))) =>
+                "it repeats a partition",
+            RestoreExtentsRequest step when HasDuplicates(step.Partitions.ConvertAll(saved => saved.Index)) => "it repeats a partition",
+            RestoreExtentsRequest step
+                when step.Extents.Select(extent => extent.Partition).Except(step.Partitions.Select(saved => saved.Index)).Any() =>
+                "an extent has no partition",
+            _ => null,
+        };
+
+    private static bool HasDuplicates<T>(List<T> keys) => keys.ToHashSet().Count < keys.Count;
+}
