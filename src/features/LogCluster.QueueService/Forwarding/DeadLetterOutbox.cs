@@ -39,6 +39,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// <summary>The extra backoff for an unread batch, because each attempt reads it from the log again.</summary>
     private const int RereadPauseMs = 900;
 
+    /// <summary>The longest pause between two checks of a full target.</summary>
+    private const int RoomPauseMsMax = 200;
+
     private const string MemoryIsShort = "receives nothing while memory is low";
 
     private static readonly OutgoingRecord Unread = new(Key: null, Value: null, Headers: []);
@@ -55,6 +58,9 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     /// <summary>The current batch if it is not kept in memory; otherwise null.</summary>
     private UnreadBatch? _unread;
+
+    /// <summary>The room for the next batch. A batch that was planned is always sent, because its target may already have it.</summary>
+    private Room _room = Room.Unlimited;
     private ErrorCode _refusal;
     private long _progressMs = services.Node.MonotonicMs;
 
@@ -71,6 +77,11 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     /// <summary>Whether the target is stuck and on disk, and so may be waiting for the space that these letters occupy.</summary>
     public bool MayLackSpace => IsStuck && Target is { IsInMemory: false };
+
+    /// <summary>
+    /// Whether the target has reached an operator's length limit since the outbox was last empty. The source then rejects publishers.
+    /// </summary>
+    public bool WaitsForRoom { get; private set; }
 
     /// <summary>Why its letters wait; null while they move.</summary>
     public WaitReason? Obstacle =>
@@ -89,6 +100,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     private string? Fault =>
         _refusal != ErrorCode.None ? $"rejects records with {_refusal}"
+        : WaitsForRoom ? "is at the length limit of its operator policy; consume its messages or raise the limit"
         : Node.MonotonicMs - _progressMs >= ReportAfterMs ? WaitReason?.Text ?? "does not respond, or has too few replicas in sync"
         : null;
 
@@ -177,12 +189,16 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
             );
     }
 
-    public Task<bool> RunAndReplicateAsync(Action step) =>
-        router.Steps.RunAndReplicateAsync(() =>
+    public async Task<bool> RunAndReplicateAsync(Action step)
+    {
+        await MeasureRoomAsync();
+        return await router.Steps.RunAndReplicateAsync(() =>
         {
             step();
             _isRunning = !IsEmpty;
+            WaitsForRoom &= _isRunning;
         });
+    }
 
     public Shipment? Resume()
     {
@@ -207,7 +223,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
             : topic is null ? WaitReason.Other("is not known to this node yet")
             : router.BatchMemory is { Budget.FreeBytes: <= 0, Bytes: > 0 } ? WaitReason.Other(MemoryIsShort)
             : null;
-        if (WaitReason is not null)
+        if (WaitReason is not null || _room.IsFull)
             return null;
         var messages = NextBatch(target, recordsMax);
         return IsEmpty ? null : ShipmentOf(messages is [] ? LeaveUnread(1, target!) : RecordsOf(messages, target!), target!, topic!.Id);
@@ -236,6 +252,21 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
 
     public void Complete(IReadOnlyList<OutgoingBatch> refused) => RemoveFirst(refused.Count == 0 ? state.SentCount : 0);
 
+    /// <summary>Updates the room of the target before a step. It waits for room unless that step has a batch to complete.</summary>
+    private async ValueTask MeasureRoomAsync()
+    {
+        var mayWait = _room.IsFull && state.SentCount == 0;
+        for (var pauseMs = 5; ; pauseMs = Math.Min(2 * pauseMs, RoomPauseMsMax))
+        {
+            var room = await services.Writers.Rooms.ForForwardingAsync(state.Queue);
+            _room = room ?? Room.None;
+            WaitsForRoom = room != Room.Unlimited && (WaitsForRoom || (mayWait && room is { IsFull: true }));
+            if (!mayWait || !_room.IsFull || IsClosed || Node.IsStopped || Node.Queues.Services.Producer.Shippers.IsDraining)
+                return;
+            await Node.PauseAsync(pauseMs);
+        }
+    }
+
     private async Task ShipAllAsync()
     {
         var shipping = Node.Queues.Services;
@@ -248,15 +279,21 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     private async Task WriteAllAsync(AmqpQueue target)
     {
         List<AmqpMessage> batch = [];
-        var count = 0;
-        while (await RunAndReplicateAsync(Step) && count > 0)
-            await (_unread is { } unread ? WithinBudgetAsync(unread, static messages => messages, WriteAsync) : WriteAsync(batch));
+        var (count, hasMore) = (0, true);
+        while (await RunAndReplicateAsync(Step) && hasMore)
+        {
+            if (count == 0)
+                await Node.PauseAsync(1);
+            else
+                await (_unread is { } unread ? WithinBudgetAsync(unread, static messages => messages, WriteAsync) : WriteAsync(batch));
+        }
 
         void Step()
         {
             RemoveFirst(count);
-            batch = NextBatch(Target, int.MaxValue);
-            count = batch is [] && !IsEmpty ? LeaveUnread(1, target).Count : batch.Count;
+            batch = _room.IsFull ? [] : NextBatch(Target, int.MaxValue);
+            hasMore = !IsEmpty;
+            count = batch is [] && hasMore && !_room.IsFull ? LeaveUnread(1, target).Count : batch.Count;
             Charge(SizeOf(batch));
         }
 
@@ -264,8 +301,8 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         {
             var written = new TaskCompletionSource<ErrorCode>(TaskCreationOptions.RunContinuationsAsynchronously);
             foreach (var message in messages[..^1])
-                services.Writers.Forward(message, [target], onDone: () => { });
-            services.Writers.Forward(messages[^1], [target], onDone: () => written.SetResult(ErrorCode.None));
+                services.Writers.Forward(message, [target], onDone: () => { }, isFromOutbox: true);
+            services.Writers.Forward(messages[^1], [target], onDone: () => written.SetResult(ErrorCode.None), isFromOutbox: true);
             return written.Task;
         }
     }
@@ -327,11 +364,11 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         List<AmqpMessage> batch = [];
         while (batch.Count == 0 && !IsEmpty && Fit(1))
         {
-            var room = RoomBytes;
+            var (room, lengthMax) = (Math.Min(RoomBytes, _room.BodyBytes), Math.Min(_room.Messages, Math.Min(countMax, LettersPerBatch)));
             foreach (var (_, message) in router.Compose([.. state.Offsets]))
             {
                 room -= message?.Bytes.Length ?? 0;
-                if (message is not { } found || (batch.Count > 0 && (room < 0 || batch.Count == Math.Min(countMax, LettersPerBatch))))
+                if (message is not { } found || (batch.Count > 0 && (room < 0 || batch.Count == lengthMax)))
                     break;
                 batch.Add(found.Unpooled());
             }

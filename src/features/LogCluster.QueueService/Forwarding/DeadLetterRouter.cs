@@ -171,6 +171,19 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         return _finishedCount - finishedCount;
     }
 
+    /// <summary>Adds the target queues to the response for a <see cref="RoomSurvey"/>.</summary>
+    public QueueRoom WithTargets(QueueRoom room)
+    {
+        foreach (var (key, outbox) in _outboxes)
+        {
+            room.Targets.Add(key.Queue);
+            if (outbox.WaitsForRoom)
+                room.FullTargets.Add(key.Queue);
+        }
+
+        return room;
+    }
+
     public void Close()
     {
         Steps.Close();

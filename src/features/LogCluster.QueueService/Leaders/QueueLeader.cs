@@ -453,7 +453,10 @@ internal sealed class QueueLeader
                     _consumers.Reserve(window);
                     return window.Room;
                 });
-                _links.Respond(request, room is var (count, bytes) ? new QueueRoom { Messages = count, BodyBytes = bytes } : null);
+                _links.Respond(
+                    request,
+                    room is var (count, bytes) ? _router.WithTargets(new() { Messages = count, BodyBytes = bytes }) : null
+                );
                 return true;
         }
     }

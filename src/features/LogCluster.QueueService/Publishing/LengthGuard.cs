@@ -7,10 +7,10 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Rejects messages that exceed the length limit of a queue with <c>x-overflow=reject-publish</c>. The writer checks before each batch, so
-/// only concurrent writers on several nodes can exceed the limit. Thread-safe.
+/// Rejects the messages for which a <see cref="RoomSurvey"/> finds no room. The writer checks before each batch, so only concurrent
+/// writers on several nodes can exceed a limit. Thread-safe.
 /// </summary>
-internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, NodeLinks links, AmqpContext node)
+internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, AmqpContext node)
 {
     private const int RetryPauseMs = 50;
     private const int MemoryWaitMsMax = 30_000;
@@ -18,16 +18,16 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
     /// <summary>Truncates a batch to the prefix that is entirely accepted or entirely rejected. Returns whether it is accepted.</summary>
     public async ValueTask<bool> AdmitAsync(AmqpQueue queue, List<Publication> batch)
     {
-        while (!node.IsStopped && topology.OptionsOf(queue.Id) is { Overflow: Overflow.Reject or Overflow.RejectAndDeadLetter } options)
+        while (!node.IsStopped && RoomSurvey.MayReject(queue, topology) && topology.OptionsOf(queue.Id) is { } options)
         {
-            if (await links.CallAsync<QueueRoom>(queue.LeaderOf(0, node), new QueueRoom { Queue = queue.Id }) is not { } room)
+            if (await writers.Rooms.ForPublishersAsync(queue) is not { } room)
             {
                 await node.PauseAsync(RetryPauseMs);
                 continue;
             }
 
-            var isAdmitted = Shorten(batch, room);
-            if (!isAdmitted && options is { Overflow: Overflow.RejectAndDeadLetter, DeadLetterExchange: not null })
+            var isAdmitted = Shorten(batch, queue, room);
+            if (!isAdmitted && !room.IsBlocked && options is { Overflow: Overflow.RejectAndDeadLetter, DeadLetterExchange: not null })
                 await DeadLetterAsync(batch, new(queue, options, topology, node));
             return isAdmitted;
         }
@@ -35,7 +35,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
         return true;
     }
 
-    private bool Shorten(List<Publication> batch, QueueRoom room)
+    private bool Shorten(List<Publication> batch, AmqpQueue queue, Room room)
     {
         var (count, bytes) = (room.Messages, room.BodyBytes);
         var isAdmitted = Fits(batch[0]);
@@ -49,7 +49,12 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, N
         batch.RemoveRange(length, batch.Count - length);
         return isAdmitted;
 
-        bool Fits(Publication publication) => count > 0 && publication.Message.Body.Length <= bytes;
+        bool Fits(Publication publication) =>
+            publication.IsFromOutbox
+                ? topology.OptionsOf(queue.Id)?.OperatorLimit is not null || HasRoom(publication)
+                : HasRoom(publication) && !writers.Rooms.Blocks(room, queue, publication.Message);
+
+        bool HasRoom(Publication publication) => count > 0 && publication.Message.Body.Length <= bytes;
     }
 
     /// <summary>

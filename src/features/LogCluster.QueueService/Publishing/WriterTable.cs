@@ -12,14 +12,19 @@ internal sealed class WriterTable(TopologyCache topology, NodeLinks links, AmqpC
 {
     private readonly ConcurrentDictionary<Uuid, Dictionary<int, QueueWriter>> _byQueue = new();
 
-    private LengthGuard Guard => field ??= new(this, topology, links, node);
+    public RoomSurvey Rooms { get; } = new(topology, links, node);
+
+    private LengthGuard Guard => field ??= new(this, topology, node);
 
     /// <summary>Writes a message that was forwarded from another queue.</summary>
     /// <param name="onDone">Called when each queue has accepted or rejected it, on any thread.</param>
-    public Publication Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone)
+    public Publication Forward(AmqpMessage message, List<AmqpQueue> queues, Action onDone, bool isFromOutbox = false)
     {
         node.Budgets.AmqpPublishes.Charge(message.MemoryBytes);
-        var publication = new Publication(message, (node.Budgets.AmqpPublishes, message.MemoryBytes), onDone);
+        var publication = new Publication(message, (node.Budgets.AmqpPublishes, message.MemoryBytes), onDone)
+        {
+            IsFromOutbox = isFromOutbox,
+        };
         queues.ForEach(queue => Write(queue, publication));
         publication.EndPart(isTaken: true);
         return publication;

@@ -39,6 +39,7 @@ internal sealed class QueueOptions
         ConsumerTimeoutMs = Limit(ConsumerTimeoutKey);
         var (lengthMax, bytesMax) = arguments.Topic is null ? (Limit(LengthKey), Limit(BytesKey)) : default;
         Overflow = (lengthMax ?? bytesMax) is null ? Overflow.None : OverflowOf(First(OverflowKey)?.Text) ?? Overflow.DropHead;
+        OperatorLimit = RejectsOverflow ? LengthLimitOf(operatorPolicy) : null;
         DeadLetterExchange = First(ExchangeKey)?.Text;
         DeadLetterKey = First(RoutingKey)?.Text;
         // Through the default exchange and without a key, publishers choose the queue. An administrator's permissions would reach every
@@ -125,6 +126,14 @@ internal sealed class QueueOptions
 
     public Overflow Overflow { get; }
 
+    public bool RejectsOverflow => Overflow is Overflow.Reject or Overflow.RejectAndDeadLetter;
+
+    /// <summary>
+    /// The length limit of the operator policy, at which dead letters and due messages wait at their source. Null without one, and for a
+    /// queue that drops its head instead.
+    /// </summary>
+    public LengthLimit? OperatorLimit { get; }
+
     /// <summary>The dead-letter exchange: empty for the default exchange, and null if dead messages are dropped.</summary>
     public string? DeadLetterExchange { get; }
 
@@ -142,6 +151,13 @@ internal sealed class QueueOptions
 
     /// <summary>Whether this is such a dead-letter queue, which requeues what its consumers reject.</summary>
     public bool KeepsRejected { get; }
+
+    /// <summary>Returns the length limit that a policy sets, or null.</summary>
+    public static LengthLimit? LengthLimitOf(AmqpPolicy? policy) =>
+        (policy?.Definition.Find(LengthKey)?.Integer, policy?.Definition.Find(BytesKey)?.Integer) is var (count, bytes)
+        && (count ?? bytes) is not null
+            ? new(count ?? long.MaxValue, bytes ?? long.MaxValue, DropsHead: false)
+            : null;
 
     public static bool IsRetryKey(string key) => key is RetryTypeKey or RetryMinKey or RetryMaxKey;
 

@@ -41,6 +41,7 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     private long _seenOffset;
     private long _version;
     private (Topology?, long) _announcedPolicies;
+    private ((Topology, long) Policies, HashSet<string> Names) _limitedHosts;
     private long _leaseStartMs = long.MinValue;
     private long _fencedMs = long.MinValue;
     private long _lastHeardMs = long.MaxValue;
@@ -130,6 +131,21 @@ internal sealed class TopologyCache(AmqpContext node, NodeLinks links, Action<Uu
     {
         lock (_lock)
             return IfReady(_state.Find(queue))?.Options;
+    }
+
+    /// <summary>Returns whether an operator policy limits the length of any queues in a virtual host.</summary>
+    public bool HasOperatorLimit(string virtualHost)
+    {
+        lock (_lock)
+        {
+            if (_limitedHosts.Policies != (_state, _state.PolicyChanges))
+            {
+                var limits = _state.Policies.Where(policy => policy.Record.IsOperator && QueueOptions.LengthLimitOf(policy) is not null);
+                _limitedHosts = ((_state, _state.PolicyChanges), [.. limits.Select(policy => policy.Record.VirtualHost)]);
+            }
+
+            return _limitedHosts.Names.Contains(virtualHost);
+        }
     }
 
     /// <summary>Returns the declaration of a queue in any phase, or null if it is not cached.</summary>

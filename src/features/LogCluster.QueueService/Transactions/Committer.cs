@@ -4,6 +4,7 @@ using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
+using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
@@ -61,14 +62,18 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
     /// <summary>Fails the commit unless all its messages fit the queues that reject publishes at their length limits.</summary>
     private async Task CheckLengthLimitsAsync(CommitPlan plan, CommitAttempts attempts)
     {
+        var rooms = new RoomSurvey(topology, links, node);
         foreach (var (id, (count, bodyBytes)) in plan.Totals)
         {
             await attempts.RetryAsync("the length of a queue", async () =>
             {
-                if (topology.FindQueue(id) is not { Options.Overflow: Overflow.Reject or Overflow.RejectAndDeadLetter } queue)
+                if (topology.FindQueue(id) is not { } queue || !RoomSurvey.MayReject(queue, topology))
                     return ErrorCode.None;
-                if (await links.CallAsync<QueueRoom>(queue.LeaderOf(0, node), new QueueRoom { Queue = id }) is not { } room)
+                if (await rooms.ForPublishersAsync(queue) is not { } room)
                     return ErrorCode.RequestTimedOut;
+                var delayed = plan.Writes.GetValueOrDefault(new(queue.Record.DelayTopic, 0), []);
+                if (room.IsBlocked || delayed.Exists(send => rooms.Blocks(room, queue, send.Message)))
+                    throw attempts.Fail($"{queue} forwards to a queue that is at the length limit of its operator policy");
                 return count <= room.Messages && bodyBytes <= room.BodyBytes
                     ? ErrorCode.None
                     : throw attempts.Fail($"the messages exceed the length limit of {queue}");

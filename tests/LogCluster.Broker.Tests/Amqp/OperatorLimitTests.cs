@@ -1,0 +1,152 @@
+using LogCluster.Broker.Tests.Amqp10;
+using LogCluster.Protocol.Amqp;
+using LogCluster.Simulation.Amqp;
+
+namespace LogCluster.Broker.Tests.Amqp;
+
+/// <summary>The length limit of an operator policy applies to dead letters and delayed messages, and loses none.</summary>
+[Trait("Category", "Slow")]
+public sealed class OperatorLimitTests : RabbitUserFixture
+{
+    private const int Limit = 5;
+
+    private static readonly string[] Bodies = [.. Enumerable.Range(10, 40).Select(n => $"{n}")];
+
+    public OperatorLimitTests()
+    {
+        Expect(201, "admin", "PUT permissions/bank/shop", All);
+        Cap($"\"max-length\":{Limit}");
+    }
+
+    [Theory]
+    [InlineData(false, "\"max-length\":5")]
+    [InlineData(true, "\"max-length\":5")]
+    [InlineData(false, "\"max-length-bytes\":10")]
+    public void Dead_letters_wait_at_their_source_which_rejects_publishers(bool isTemporary, string limit)
+    {
+        Cap(limit);
+        Run(async shop =>
+        {
+            await shop.DeclareAsync("capped", exclusive: isTemporary);
+            await shop.DeclareAsync("second", To("capped", ttlMs: 0));
+            await shop.FillAsync(await shop.DeclareAsync("first", To("second", ttlMs: 500)), Bodies);
+            await WaitAsync(5);
+
+            Assert.Equal(Limit, await shop.CountAsync("capped"));
+            Assert.False(await shop.PublishAsync("", "second", "no"));
+            Assert.False(await shop.PublishAsync("", "first", "no"));
+            var client = await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank"));
+            var transaction = await Amqp10Transaction.DeclareAsync(client);
+            await transaction.SendAsync(await client.SenderAsync("first"), "no");
+            Assert.Contains("operator policy", await transaction.DischargeAsync(), StringComparison.Ordinal);
+
+            Assert.Equal(Bodies, await DrainSlowlyAsync(shop));
+            Assert.True(await shop.PublishAsync("", "first", "ok"));
+        });
+        Assert.Contains(Node.Broker.Log, line => line.Message.Contains("limit of its operator policy", StringComparison.Ordinal));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Waiting_dead_letters_survive_a_restart_and_move_when_the_limit_is_removed(bool isClean)
+    {
+        string[] many = [.. Enumerable.Range(0, 3_000).Select(n => $"{n}")];
+        Run(async shop =>
+        {
+            await shop.DeclareAsync("capped", new() { ["x-max-length"] = 2, ["x-overflow"] = "reject-publish" });
+            await shop.FillAsync(await shop.DeclareAsync("source", To("capped", ttlMs: 5_000)), many);
+            await WaitAsync(10);
+        });
+        Node.Restart(isClean);
+        Node.Wait(5);
+        Run(async shop => Assert.Equal((Limit, false), (await shop.CountAsync("capped"), await shop.PublishAsync("", "source", "no"))));
+        Expect(204, "admin", "DELETE operator-policies/bank/cap");
+        Node.Wait(5);
+        Run(async shop => Assert.Equal(many, await shop.DrainAsync("capped")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_retry_cycle_of_full_queues_drains(bool isTemporary) =>
+        Run(async shop =>
+        {
+            await shop.DeclareAsync("capped", To("capped-retry", ttlMs: null), exclusive: isTemporary);
+            await shop.DeclareAsync("capped-retry", To("capped", ttlMs: 2_000), exclusive: isTemporary);
+            await shop.FillAsync(await shop.DeclareAsync("feed", To("capped", ttlMs: 500)), Bodies);
+            var attempts = Bodies.ToDictionary(body => body, _ => 0);
+            for (var round = 0; round < 1_000 && attempts.Values.Sum() < 3 * Bodies.Length; round++)
+            {
+                // The worker pauses now and then, so that both queues have waiting messages at once.
+                await WaitAsync(round % 20 == 0 ? 3 : 0.05);
+                if (await shop.GetAsync("capped") is not { } delivery)
+                    continue;
+                if (++attempts[delivery["body"]] < 3)
+                    shop.Reject(delivery, requeue: false);
+                else
+                    shop.Ack(delivery);
+            }
+
+            Assert.All(attempts.Values, count => Assert.Equal(3, count));
+            Assert.Empty(await DrainSlowlyAsync(shop));
+            Assert.True(await shop.PublishAsync("", "capped", "ok"));
+        });
+
+    [Fact]
+    public void A_delayed_exchange_waits_and_rejects_publishers() =>
+        Run(async shop =>
+        {
+            Table delayed = new() { ["headers"] = new Table { ["x-delay"] = 2_000 } };
+            await shop.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
+            await shop.BindAsync(await shop.DeclareAsync("capped"), "later");
+            await Task.WhenAll(Bodies.Select(body => shop.PublishAsync("later", "", body, delayed)));
+            await WaitAsync(5);
+            Assert.False(await shop.PublishAsync("later", "", "no", delayed));
+            Assert.Equal(Bodies, (await DrainSlowlyAsync(shop)).Order(StringComparer.Ordinal));
+        });
+
+    [Fact]
+    public void A_delivery_delay_is_rejected_only_for_the_full_queue() =>
+        Run(async shop =>
+        {
+            var (client, time) = (await Node.Broker.OpenAmqp10Async(new("shop", "p", "bank")), Node.Broker.ClientTime);
+            var sender = await client.SenderAsync("capped");
+            await sender.SendNumbersAsync(20, time.DeliveryDelayOf(5));
+            await WaitAsync(10);
+            Assert.Equal(Descriptor.Rejected, await sender.SendAsync("no", time.DeliveryDelayOf(1)));
+            Assert.Equal(Descriptor.Accepted, await (await client.SenderAsync("other")).SendAsync("ok", time.DeliveryDelayOf(1)));
+            Assert.Equal(20, (await DrainSlowlyAsync(shop)).Count);
+            Assert.Equal(1, await shop.CountAsync("other"));
+        });
+
+    private static Table To(string queue, int? ttlMs)
+    {
+        Table arguments = new() { ["x-dead-letter-exchange"] = "", ["x-dead-letter-routing-key"] = queue };
+        return ttlMs is null ? arguments : new(arguments) { ["x-message-ttl"] = ttlMs };
+    }
+
+    /// <summary>Consumes all messages, and checks the limit after each pause.</summary>
+    private async Task<List<string>> DrainSlowlyAsync(AmqpChannel shop)
+    {
+        List<string> bodies = [];
+        await WaitAsync(3);
+        for (; await shop.CountAsync("capped") is > 0 and var count; await WaitAsync(0.5))
+        {
+            Assert.InRange(count, 1, Limit);
+            bodies.Add((await shop.GetAsync("capped", noAck: true))!["body"]);
+        }
+
+        return bodies;
+    }
+
+    private void Cap(string limit)
+    {
+        var policy = $$"""{"pattern":"^capped","definition":{ {{limit}},"overflow":"reject-publish"} }""";
+        Assert.InRange(Call("admin", "PUT operator-policies/bank/cap", policy).Status, 201, 204);
+    }
+
+    private void Run(Func<AmqpChannel, Task> scenario) => Node.Broker.Run(async () => await scenario(await OpenAsync("bank")));
+
+    private Task WaitAsync(double seconds) => Node.Broker.Delay(TimeSpan.FromSeconds(seconds));
+}
