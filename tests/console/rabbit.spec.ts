@@ -41,7 +41,7 @@ test("a second administrator deletes guest and sets up a virtual host, whose use
 
   await add(page, "virtual host", { Name: "shop", Description: "Online shop", "Max queues": "50" });
   await page.getByLabel("Show virtual host").selectOption("shop");
-  await add(page, "user", { Name: "clerk", Password: "clerk" });
+  await add(page, "user", { Name: "clerk", Password: "clerk", Tags: "management" });
   await button(page, "Add permission").click();
   await fill(dialog(page), { User: "clerk", Configure: "orders", Write: "*", Read: "^orders" });
   await button(dialog(page), "Save").click();

@@ -7,6 +7,7 @@ using LogCluster.Networking;
 using LogCluster.Node.Coordination;
 using LogCluster.Node.Links;
 using LogCluster.Node.Logging;
+using LogCluster.Node.Rpc;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Protocol.Rpc;
@@ -150,6 +151,10 @@ public sealed class QueueNode
     /// <summary>Returns a listener protocol that serves each client with the first protocol that accepts its header.</summary>
     public ISessionProtocol Serve(params IQueueProtocol[] protocols) =>
         new ProtocolSelector(protocols, connection => new(connection, _node, OpenFrontendAsync));
+
+    /// <inheritdoc cref="QueuePeek"/>
+    public Task<RpcResult<PeekQueueResponse>> PeekAsync(PeekQueueRequest request, RpcContext context) =>
+        new QueuePeek(_frontend, _leaders, context).ServeAsync(request);
 
     /// <summary>Refreshes the topology leadership after a log whose creation had failed becomes available.</summary>
     public void OnLogRecovered() => _leadership.Refresh();

@@ -123,8 +123,15 @@ public sealed class AclSet
             var prefixes = _prefixed.GetAlternateLookup<ReadOnlySpan<char>>();
             foreach (var length in _prefixLengths)
             {
-                if (length <= name.Length && prefixes.TryGetValue(name.AsSpan(0, length), out rules))
-                    found = Strongest(rules, operation, found);
+                if (length > name.Length || !prefixes.TryGetValue(name.AsSpan(0, length), out rules))
+                    continue;
+                var rule = Strongest(rules, operation, found);
+                if (
+                    operation == AclOperation.Any
+                    || rule?.Permission != PermissionType.Allow
+                    || !AmqpAclNames.IsIncidentalPrefix(name, length)
+                )
+                    found = rule;
             }
 
             return _literal.TryGetValue(Acl.Wildcard, out rules) ? Strongest(rules, operation, found) : found;

@@ -13,6 +13,20 @@ public static class AmqpAclNames
 
     public const string TagStart = "amqp-tag:";
 
+    /// <summary>The exchange in which the broker stores the delayed messages of all queues of a virtual host.</summary>
+    public const string DelayExchange = "amq.delay";
+
+    /// <summary>
+    /// Returns whether a prefix covers the <see cref="DelayExchange"/>, its topics or its group only incidentally, as <c>amq.</c> does.
+    /// Such an ACL allows nothing there. The prefix of the whole virtual host does, and so does one that names the exchange.
+    /// </summary>
+    internal static bool IsIncidentalPrefix(string name, int prefixLength) =>
+        name.IndexOf(DelayExchange, StringComparison.Ordinal) is >= 0 and var start
+        && prefixLength > start
+        && prefixLength < start + DelayExchange.Length
+        && name.AsSpan(0, start) is [] or [.., '.' or ':']
+        && name.AsSpan(start + DelayExchange.Length) is [] or ['-' or '.', ..];
+
     public static bool Includes(Acl acl) =>
         acl.Type == ResourceType.Topic
         && acl.Name.StartsWith("amqp", StringComparison.Ordinal)

@@ -5,7 +5,9 @@ using LogCluster.Broker.Tests.Registrations;
 using LogCluster.Broker.Tests.Support;
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
+using LogCluster.Protocol.MetadataRecords;
 using LogCluster.Protocol.Rpc;
 using static LogCluster.Broker.Tests.Support.AclRequests;
 
@@ -75,6 +77,27 @@ public sealed class InternalRpcTests
     }
 
     [Fact]
+    public void The_entry_limit_applies_inside_a_call_and_its_metadata_records()
+    {
+        using var cluster = TestCluster.Combined(1);
+        cluster.Run(async () =>
+        {
+            using var connection = await cluster.ConnectAsync(1, TestCluster.ControllerPort);
+            var (client, entriesMax) = (new TestRpc(connection), cluster.Node(1).Budgets!.RequestEntriesMax);
+            var wide = MetadataRecordCodec.Write(new PartitionRecord { Replicas = [.. new int[entriesMax / 2]] });
+            Assert.Equal(
+                ErrorCode.MessageTooLarge,
+                (await client.CallAsync(RpcCalls.AlterAmqpCatalog, new() { Records = [wide, wide] })).Code
+            );
+            Assert.Equal(
+                ErrorCode.InvalidRequest,
+                (await client.CallAsync(RpcCalls.AlterAmqpCatalog, new() { Records = [new byte[3]] })).Code
+            );
+        });
+        Assert.Empty(cluster.Failures);
+    }
+
+    [Fact]
     public void A_cluster_is_backed_up_and_restored_through_remote_calls()
     {
         string[] queues = ["a", "b", "c", "d"];
@@ -112,6 +135,7 @@ public sealed class InternalRpcTests
             // The management API hides a queue that the user may not see.
             { Response: HttpReply reply } => reply.Status is 401 or 403
                 || (row.Id is RpcId.ReadAmqp or RpcId.ChangeAmqp && reply.Status == 404),
+            { Response: PeekQueueResponse peek } => peek is { UsesFetch: true, Batches.IsEmpty: true },
             { Response: LinkFrameResponse frame } => !frame.IsAccepted,
             _ => false,
         };
@@ -128,6 +152,7 @@ public sealed class InternalRpcTests
             RpcId.ChangeAmqp => Http("DELETE", $"queues/%2F/{Secret}"),
             RpcId.CallRegistry => Http("POST", $"/subjects/{Secret}/versions", """{"schema":"\"long\""}"""),
             RpcId.DeleteFromRegistry or RpcId.ForwardToRegistry => Http("DELETE", $"/subjects/{Secret}"),
+            RpcId.PeekQueue => new PeekQueueRequest { Topic = $"{Secret}-queue" },
             RpcId.SendLinkFrame => new LinkFrameRequest { Frame = new byte[1] },
             RpcId.RestoreMetadata => new RestoreMetadataRequest { Records = [new byte[1]] },
             _ => new TRequest(),

@@ -2,6 +2,7 @@ using LogCluster.Broker.Parts;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Networking;
 using LogCluster.Node.Runtime;
+using LogCluster.Security;
 using LogCluster.Simulation;
 using LogCluster.Simulation.Buckets;
 
@@ -125,6 +126,15 @@ internal sealed class TestBroker : IDisposable
         });
 
     public async Task<TestConnection> ConnectAsync() => new(await OpenChannelAsync(Port));
+
+    /// <summary>Connects the library of logctl and the console, as a user of <see cref="AclRequests.WithLogins"/>.</summary>
+    public Admin.AdminClient OpenAdmin(string user) =>
+        new(
+            new Admin.Connections.ClusterAccess(_client.Network, _client.Time, "test", [new(_machine.Name, Port)], TimeSpan.FromSeconds(30))
+            {
+                Dialer = new ClientSecurity(Tls: null, new("PLAIN", user, "p")).Over(_client.Network),
+            }
+        );
 
     public ValueTask<IFrameChannel> OpenChannelAsync(int port) =>
         _client.Network.ConnectAsync(new(_machine.Name, port), CancellationToken.None);

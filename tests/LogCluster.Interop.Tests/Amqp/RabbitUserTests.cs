@@ -65,6 +65,9 @@ public sealed class RabbitUserTests : IDisposable
             );
         }
 
+        using var untagged = await browser.PostAsJsonAsync("/api/session", new { user = "clerk", password = "second" });
+        Assert.Equal(HttpStatusCode.Forbidden, untagged.StatusCode);
+
         using ApiClient app = new(node.ApiPorts[0], "app:secret"),
             boss = new(node.ApiPorts[0], "boss:first");
         await app.ExpectAsync(200, "GET users");
@@ -236,6 +239,7 @@ public sealed class RabbitUserTests : IDisposable
         await Logctl(node, "app:secret", $"users password clerk --new-password-file {_config}").RunAsync();
         using var api = new ApiClient(node.ApiPorts[0], "clerk:third");
         await api.ExpectAsync(401, "GET queues");
+        await api.ExpectAsync(401, "GET health/checks/alarms");
         await Logctl(node, "app:secret", "amqp permissions set app --vhost shop --configure .*").RunAsync();
         await Logctl(node, "app:secret", "queues create parked --vhost shop").RunAsync();
         Assert.Equal(2, (await Logctl(node, "app:secret", "amqp permissions set clerk --vhost shop --read *").TryAsync()).ExitCode);

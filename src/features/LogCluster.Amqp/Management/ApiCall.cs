@@ -55,13 +55,8 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public string? Query(string name) => _query[name] is { Length: > 0 } value ? value : null;
 
-    /// <summary>As in RabbitMQ, any permission in a virtual host lets a user list its queues and exchanges.</summary>
-    public bool Sees(Destination entry) =>
-        Viewer.Allows(AclOperation.Describe, entry.Protection)
-        || (
-            Permissions.HasCatalogPermissionIn(entry.VirtualHost)
-            && Permissions.AllowsWithPermission(AclOperation.Describe, entry.Protection)
-        );
+    /// <inheritdoc cref="SessionPermissions.Sees"/>
+    public bool Sees(Destination entry) => Viewer.Sees(entry);
 
     /// <summary>Within this API, and only here, a tag stands for permissions on the cluster.</summary>
     public bool AllowsOnCluster(AclOperation operation) =>

@@ -16,15 +16,14 @@ internal static class ManagementApi
         try
         {
             var call = new ApiCall(frontend ?? throw new IOException("The node cannot serve AMQP now."), request);
+            new UserCalls(call).RequireTag();
             // Tools ask this before they look at any group, so it must not wait for a topology that has no leader.
             if (request.Method == "GET" && call.Path is ["queue-names", var queue])
                 return new QueueCalls(call).ListNamed(queue);
             if (request.Method == "GET" && call.Path is ["queue-names"])
                 return new QueueCalls(call).ListStorage();
-            // Tools ask this after a denial, so it needs no tag.
             if (request.Method == "GET" && call.Path is ["has-only-permissions"])
                 return ManagementResponse.Of(call.Users.HasOnlyPermissions(request.Caller.Principal.Name));
-            new UserCalls(call).RequireTag();
             // Health checks and changes of credentials must work during such an outage too.
             if (call.Path is not ["stopped-routes" or "users", ..])
                 await call.UntilAsync(() =>

@@ -43,6 +43,8 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
     {
         if (isOperator || !IsPolicymakerIn(host))
             call.RequireOnCluster("policies", AclOperation.AlterConfigs);
+        if (!call.IsAdministrator)
+            call.Permissions.RequireUnblocked(host);
     }
 
     public PolicyRecord Checked(string host, string name, JsonInput json)

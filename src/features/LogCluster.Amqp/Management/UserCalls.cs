@@ -1,6 +1,7 @@
 using System.Buffers.Text;
 using System.Text.Json.Nodes;
 using LogCluster.Metadata.Images;
+using LogCluster.Node.Authorization;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Protocols;
 using LogCluster.Security.Sasl;
@@ -18,12 +19,8 @@ internal sealed class UserCalls(ApiCall call)
     /// <summary>As in RabbitMQ, a user of this API needs one of its tags to call it. Kafka's users need none.</summary>
     public void RequireTag()
     {
-        if (
-            !call.Permissions.IsUnlimited
-            && !call.Request.IsFromTool
-            && Users.NeedsTag(call.Request.Caller.Principal.Name)
-            && !AmqpCatalog.ManagementTags.Any(call.Permissions.HasTag)
-        )
+        var access = new Access(call.Node.Authorizer, call.Request.Caller, "AMQP");
+        if (!call.Request.IsFromTool && access.LacksManagementTag(call.Node.Runtime.Authentication.HasPlainUser))
             throw new AmqpException(ReplyCode.AccessRefused, "Not management user");
     }
 

@@ -58,12 +58,6 @@ internal sealed class UserDirectory(ApiCall call)
 
     public IReadOnlyList<string> TagsOf(string user) => Catalog.TagsOf(user);
 
-    /// <summary>Returns whether a user needs a tag to call this API. Users in the node configuration or with Kafka ACLs do not.</summary>
-    public bool NeedsTag(string user) =>
-        IsRabbitUser(user)
-        && !call.Node.Runtime.Authentication.HasPlainUser(user)
-        && !AclsOf(user).Any(acl => acl.Permission == PermissionType.Allow && !AmqpAclNames.Includes(acl));
-
     /// <summary>Its permissions on topics open every queue, whatever its permissions are.</summary>
     public bool IsBeyondPermissions(string user) =>
         IsSuperUser(user)

@@ -314,8 +314,12 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         if (report.Deliveries.Count == 0 || channel.HasFailed)
             return;
         session.Permissions.RequireReading(attachment.Queue);
-        if (attachment.Queue.Subscription is not null && !session.Permissions.IsUnlimited)
-            report.Deliveries.ForEach(RequireTopic);
+        if (attachment.Queue.StoresTopic)
+        {
+            foreach (var delivery in report.Deliveries)
+                session.Permissions.RequireReading(attachment.Queue, new(delivery.Content), session.Topology);
+        }
+
         var monotonicMs = Node.MonotonicMs;
         foreach (var message in report.Deliveries)
         {
@@ -355,14 +359,6 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         Node.Traffic.OnFetched(bytes);
         if (Node.Quotas.ChargePushed(session.Client, bytes) is > 0 and var pauseMs)
             session.ThrottledUntilMs = Math.Max(session.ThrottledUntilMs, Node.MonotonicMs + pauseMs);
-    }
-
-    /// <summary>Checks the topic of a message, because a subscription may have been filled for a user with wider permissions.</summary>
-    private void RequireTopic(QueueReport.DeliveredMessage delivery)
-    {
-        var message = new AmqpMessage(delivery.Content);
-        if (message.Exchange == Subscription.Exchange && session.FindExchange(message.Exchange, AclOperation.Read) is { } topics)
-            session.Permissions.RequireKey(PermissionKind.Read, topics, Encoding.UTF8.GetString(message.RoutingKey));
     }
 
     private Task WaitForLeadersAsync(ChannelConsumer consumer) =>

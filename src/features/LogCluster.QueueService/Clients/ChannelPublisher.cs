@@ -177,7 +177,7 @@ internal sealed class ChannelPublisher
     private bool IsSingleWrite() =>
         _transaction is [{ Queues: [{ IsInMemory: false, IsDelayQueue: false } queue] }, _, ..]
         && queue.PartitionCount(Node.Image) == 1
-        && queue.Options.Overflow is not (Overflow.Reject or Overflow.RejectAndDeadLetter)
+        && !RoomSurvey.MayReject(queue, _session.Topology)
         && _transaction.TrueForAll(routed => routed is { Queues: [var target], Replies: null } && target.Id == queue.Id)
         && _transaction.Sum(static routed => (long)routed.Message.Bytes.Length) <= CommitWriter.CommitBatchBytes;
 
@@ -244,6 +244,8 @@ internal sealed class ChannelPublisher
         var work = new RoutingWork(RoutingTable.StepsMax);
         routed.IsDenied = _session.Topology.Route(exchange, keys, properties, routed.Queues, work) is not null;
         Charge(work.ChargedSteps);
+        if (exchange.Name != Subscription.Exchange)
+            _session.Permissions.RequireTopics(routed.Queues, keys);
         if (_session.ClientId.Length > 0)
             routed.Queues.RemoveAll(IsOwnNoLocal);
         if (work.IsExceeded)

@@ -7,7 +7,7 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>The rules that the declarations of exchanges and of queues share.</summary>
 internal static class Declarations
 {
-    public const string GeneratedPrefix = "amq.gen-";
+    public const string GeneratedPrefix = ResourceNames.GeneratedPrefix;
 
     /// <summary>Returns whether the server chose a name.</summary>
     public static bool IsGenerated(string name) => name.StartsWith(GeneratedPrefix, StringComparison.Ordinal);

@@ -40,7 +40,7 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
     /// <summary>
     /// Runs a callback on a new session. On completion, its settlements are stored and unacknowledged messages are requeued.
     /// </summary>
-    /// <param name="user">The name that the property user-id of its messages must have.</param>
+    /// <param name="user">The name that the property user-id of its messages must have; empty for the node's own work.</param>
     /// <param name="hasEveryPermission">For the work that RabbitMQ lets an administrator do without permissions.</param>
     public static async Task UseAsync(
         QueueFrontend frontend,
@@ -51,6 +51,8 @@ internal sealed class DirectSession : IStrandOwner, IPublisherChannel, IConsumer
         bool hasEveryPermission = false
     )
     {
+        if (user.Length > 0 && !hasEveryPermission)
+            new SessionPermissions(frontend.Node, caller).RequireUnblocked(virtualHost);
         using var link = Connect(frontend, caller, virtualHost, hasEveryPermission);
         var session = new DirectSession(frontend, link.Connection, virtualHost, user);
         session._session.Permissions.HasEveryPermission = hasEveryPermission;

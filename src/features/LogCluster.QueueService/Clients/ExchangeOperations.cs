@@ -159,6 +159,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
             throw AmqpException.Precondition(
                 $"cannot unbind {target} from its topic, because the JMS subscription would miss messages; unsubscribe, or delete the queue"
             );
+        if (!request.Unbinds && target is AmqpQueue { Record.Connection.IsZero: true } named && !named.IsTopicBinding(source, binding))
+            session.Permissions.Require(named, AclOperation.Write, named.InboundProtection);
         if (!request.Unbinds && target is AmqpQueue selective && SelectorBudget.IsBypassedBy(selective, source, request.Key))
             throw AmqpException.Precondition($"cannot bind {target} to another topic, because its selector is costly; subscribe instead");
         if (!request.Unbinds && FaultOf(IBindingIndex.RoutingTypeOf(source.Record.Type, source.Arguments), request) is { } fault)

@@ -3,13 +3,15 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Publishing;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Authorizes one AMQP client. ACLs have no exchange resource type, so an exchange is treated as the topic of the same name.
+/// Authorizes one client of the queue service, on every path (decision 0042). ACLs have no exchange resource type, so an exchange is
+/// treated as the topic of the same name.
 /// </summary>
 internal sealed class SessionPermissions(AmqpContext node, Caller caller)
 {
@@ -56,17 +58,67 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     /// <summary>Throws if a topic permission forbids publishing (write) or binding (read) with a routing key.</summary>
     public void RequireKey(PermissionKind kind, AmqpExchange exchange, string key)
     {
-        if (_access.PermitsKey(kind, exchange, key))
+        if (!_access.PermitsKey(kind, exchange, key))
+            throw TopicRefusal(kind, exchange, key);
+    }
+
+    /// <summary>Throws if <see cref="AmqpAccess.FindForbiddenTopic"/> finds a routing key.</summary>
+    public void RequireTopics(List<AmqpQueue> targets, List<string> keys)
+    {
+        if (_access.FindForbiddenTopic(targets, keys) is { } key)
+            throw TopicRefusal(PermissionKind.Write, targets.First(queue => queue.StoresTopic), key);
+    }
+
+    /// <summary>
+    /// Throws unless the client may read the topic of a message in this queue. A subscription may have been filled for a user with wider
+    /// permissions, so everything that reveals or copies a message calls this method.
+    /// </summary>
+    public void RequireReading(AmqpQueue queue, AmqpMessage message, TopologyCache topology)
+    {
+        if (IsUnlimited || !queue.StoresTopic || topology.FindExchange(queue.VirtualHost, Subscription.Exchange) is not { } topics)
             return;
-        var operation = kind == PermissionKind.Read ? AclOperation.Read : AclOperation.Write;
-        node.Authorizer.Audit.Denied(
-            caller,
-            Request,
-            operation,
-            exchange.Guarded,
-            new(false, "a topic permission excludes the routing key")
+        foreach (var topic in DeadLetters.TopicsOf(message))
+        {
+            Require(topics, AclOperation.Read, topics.Protection);
+            RequireKey(PermissionKind.Read, topics, topic);
+        }
+    }
+
+    /// <summary>
+    /// Returns whether the client may list a queue or exchange. A management tag shows everything in the user's virtual hosts, as in
+    /// RabbitMQ. Other users see the names that one of their patterns matches.
+    /// </summary>
+    public bool Sees(Destination entry) =>
+        Allows(AclOperation.Describe, entry.Protection)
+        || (
+            HasCatalogPermissionIn(entry.VirtualHost)
+            && AllowsWithPermission(AclOperation.Describe, entry.Protection)
+            && (
+                _access.OfKafka.HasManagementTag
+                || _access.CatalogPermits(AclOperation.Read, entry.Permission)
+                || _access.CatalogPermits(AclOperation.Write, entry.Permission)
+            )
         );
-        throw Refusal($"topic '{Excerpt.Of(key)}' in {exchange}", $"has no {AclWords.Of(kind)} topic permission for it");
+
+    /// <summary>
+    /// Throws if a limit of zero connections or channels locks the client out, for calls that have no connection to count. The limit of a
+    /// virtual host exempts administrators, who maintain it meanwhile.
+    /// </summary>
+    public void RequireUnblocked(string host)
+    {
+        var user = caller.Principal.Name;
+        foreach (var limit in (string[])[AmqpLimits.Connections, AmqpLimits.Channels])
+        {
+            if (AmqpLimits.Find(node.Image, new(CatalogKind.Limit, user, "", limit)) == 0)
+                throw Refusal($"vhost '{host}'", $"has the limit {limit}=0");
+        }
+
+        if (
+            AmqpLimits.Find(node.Image, new(CatalogKind.Limit, "", host, AmqpLimits.Connections)) == 0
+            && !IsUnlimited
+            && !HasTag(AmqpAccess.Administrator)
+        )
+            throw Refusal($"vhost '{host}'", $"is locked out by its limit {AmqpLimits.Connections}=0");
     }
 
     public bool HasTag(string tag) => _access.HasTag(tag);
@@ -120,4 +172,11 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
         new(ReplyCode.AccessRefused, $"access to {subject} refused for user '{caller.Principal.Name}', who {denial}");
 
     public void Audit(string change) => node.Authorizer.Audit.Changed(caller, Request, change);
+
+    private AmqpException TopicRefusal(PermissionKind kind, Destination entry, string key)
+    {
+        var operation = kind == PermissionKind.Read ? AclOperation.Read : AclOperation.Write;
+        node.Authorizer.Audit.Denied(caller, Request, operation, entry.Guarded, new(false, "a topic permission excludes the routing key"));
+        return Refusal($"topic '{Excerpt.Of(key)}' in {entry}", $"has no {AclWords.Of(kind)} topic permission for it");
+    }
 }

@@ -57,6 +57,19 @@ internal static class DeadLetters
     public static List<string?> QueuesOfCircle(AmqpMessage message) =>
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 
+    /// <summary>Returns the topics under which a message in a subscription, or a dead letter of one, has reached a subscription.</summary>
+    public static List<string> TopicsOf(AmqpMessage message)
+    {
+        List<string> topics = message.Exchange.Length > 0 ? [Encoding.UTF8.GetString(message.RoutingKey)] : [];
+        foreach (var entry in HistoryOf(message))
+        {
+            if (Subscription.OwnsName(TextOf(entry, "queue") ?? "") && TextOf(entry, "exchange") is not "")
+                topics.Add(entry.Find("routing-keys")?.Items?.Select(key => key.Text).FirstOrDefault() ?? "");
+        }
+
+        return topics;
+    }
+
     private static List<FieldTable> HistoryOf(AmqpMessage message) =>
         message.IsDeadLetter && message.Properties.FindHeader(HistoryHeader)?.Items is { } items
             ? [.. items.Select(item => item.Table).OfType<FieldTable>()]

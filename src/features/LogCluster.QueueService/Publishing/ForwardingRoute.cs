@@ -1,3 +1,4 @@
+using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Routing;
@@ -77,6 +78,11 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
             return (targets, $"they are too costly to route with the bindings of {entries[0]}");
         if (closed is not null && targets is [])
             return (targets, $"the user who created their route to {closed} no longer has the required permission");
+        if (
+            Payer is { } sender
+            && new AmqpAccess(node.Authorizer, sender.Caller, sender.Request).FindForbiddenTopic(targets, keys) is { } topic
+        )
+            return ([], $"{sender.Caller.Principal} has no write topic permission for '{Excerpt.Of(topic)}'");
         targets.AddRange(entries.OfType<AmqpQueue>());
         if (targets is [] && new QueueArguments(queue.Arguments).IsAutoCreated)
             return (targets, $"the dead-letter exchange '{ExchangeName}' is missing, or routes them to no queue");
@@ -100,9 +106,18 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         var access = AmqpAccess.OfOwner(node.Authorizer, stored, owner.Request);
         var denial = access.FindDenial(AclOperation.Read, queue.Protection);
         foreach (var entry in entries)
-            denial ??= access.FindDenial(AclOperation.Write, entry is AmqpQueue named ? named.DirectProtection : entry.Protection);
+            denial ??= access.FindDenial(AclOperation.Write, ProtectionOf(entry));
         return denial is null ? null : $"{owner.Caller.Principal} {denial}";
     }
+
+    private Protection ProtectionOf(Destination entry) =>
+        entry is not AmqpQueue named ? entry.Protection
+        : named.Name == AutoCreatedQueues.DeadLetterQueueOf(queue.Name)
+            ? named.DirectProtection with
+            {
+                NeedsResource = named.Protection.NeedsResource,
+            }
+        : named.DirectProtection;
 
     /// <summary>Returns the first routing hop: the exchange or, for the default exchange, the queues named by the keys.</summary>
     private List<Destination> EntriesOf(List<string> keys)

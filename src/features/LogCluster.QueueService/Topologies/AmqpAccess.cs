@@ -45,10 +45,7 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     }
 
     /// <summary>Returns whether the caller has a RabbitMQ user tag. Being a superuser implies none.</summary>
-    public bool HasTag(string tag) =>
-        (tag == Administrator && caller.Principal == Installer.Principal)
-        || authorizer.HasTag(caller, tag)
-        || IsAllowed(AclOperation.Describe, AmqpAclNames.TagStart + tag);
+    public bool HasTag(string tag) => (tag == Administrator && caller.Principal == Installer.Principal) || _access.HasTag(tag);
 
     /// <summary>Returns whether a RabbitMQ permission, as opposed to a topic ACL, allows the operation.</summary>
     public bool Permits(AclOperation operation, AmqpName name) => CatalogPermits(operation, name) || IsAllowed(operation, name.InAcls);
@@ -56,8 +53,13 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     /// <summary>Returns whether a permission in the catalog allows the operation, ignoring all ACLs.</summary>
     public bool CatalogPermits(AclOperation operation, AmqpName name) =>
         HasEveryPermission
-        || PermissionIn(name.VirtualHost)?.Permits(KindOf(operation), name.Name) == true
-        || (IsOwner && OwnerPermissionIn(name.VirtualHost)?.Permits(KindOf(operation), name.Name) == true);
+        || (
+            (!name.IsOfBroker || HasTag(Administrator))
+            && (
+                PermissionIn(name.VirtualHost)?.Permits(KindOf(operation), name.Name) == true
+                || (IsOwner && OwnerPermissionIn(name.VirtualHost)?.Permits(KindOf(operation), name.Name) == true)
+            )
+        );
 
     /// <summary>Returns whether a <see cref="CatalogKind.OwnerPermission"/> covers a route, which then outlives this user.</summary>
     public bool HadPermissionAtUpgrade(AmqpName source, AmqpName target) =>
@@ -75,6 +77,26 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
         || exchange.Record.Type != "topic"
         || Catalog.Find(new(CatalogKind.TopicPermission, caller.Principal.Name, exchange.VirtualHost, exchange.Name))?.Permits(kind, key)
             != false;
+
+    /// <summary>
+    /// Returns a routing key with which the caller may not send to the subscriptions among these queues, or null. The topic permission
+    /// applies on every route to a subscription, such as an exchange binding or a dead-letter exchange.
+    /// </summary>
+    public string? FindForbiddenTopic(List<AmqpQueue> targets, List<string> keys)
+    {
+        if (_access.IsUnlimited || targets.Find(static queue => queue.StoresTopic) is not { } subscribed)
+            return null;
+        var permission = Catalog.Find(
+            new(CatalogKind.TopicPermission, caller.Principal.Name, subscribed.VirtualHost, Subscription.Exchange)
+        );
+        foreach (var key in keys)
+        {
+            if (permission?.Permits(PermissionKind.Write, key) == false)
+                return key;
+        }
+
+        return null;
+    }
 
     /// <summary>Returns whether the caller has a RabbitMQ permission, even an empty one, in a virtual host.</summary>
     /// <param name="host">Null for any virtual host.</param>
@@ -161,7 +183,7 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
 
 /// <summary>The Kafka resource and the AMQP name that guard a queue or an exchange.</summary>
 /// <param name="Resource">A topic or a group.</param>
-/// <param name="NeedsResource">Whether the topic belongs to Kafka applications, so RabbitMQ permissions do not suffice.</param>
+/// <param name="NeedsResource">Whether RabbitMQ permissions do not suffice, as for the topic of a Kafka application.</param>
 internal readonly record struct Protection(Resource Resource, AmqpName Permission, bool NeedsResource = false)
 {
     /// <summary>The operation that the permission must allow, where it differs from that on the resource.</summary>
@@ -174,6 +196,9 @@ internal sealed class AmqpName(string virtualHost, string name)
     public string VirtualHost => virtualHost;
 
     public string Name => name;
+
+    /// <summary>Whether the broker created the resource for all users, so that only an administrator's patterns match it.</summary>
+    public bool IsOfBroker => name == DeliveryDelays.Exchange;
 
     public string InAcls => field ??= AmqpAclNames.Of(virtualHost, name);
 

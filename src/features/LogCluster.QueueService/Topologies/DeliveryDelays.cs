@@ -1,6 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
+using LogCluster.Rules;
 
 namespace LogCluster.QueueService.Topologies;
 
@@ -11,7 +12,7 @@ namespace LogCluster.QueueService.Topologies;
 /// </summary>
 internal static class DeliveryDelays
 {
-    public const string Exchange = "amq.delay";
+    public const string Exchange = AmqpAclNames.DelayExchange;
 
     private const string TimeAnnotation = "x-opt-delivery-time";
     private const string EnvelopeAnnotation = "envelope";

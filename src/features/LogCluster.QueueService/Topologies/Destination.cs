@@ -112,8 +112,16 @@ internal sealed class AmqpQueue(QueueRecord record) : Destination(record.Id, rec
 
     public override Protection Protection => new(Guarded, Permission, NeedsResource: !IsInMemory && !record.OwnsTopic);
 
+    /// <summary>Whether topic permissions apply: the queue is a subscription to amq.topic, or the dead-letter queue of one.</summary>
+    public bool StoresTopic { get; } =
+        Subscription.OwnsName(record.Name)
+        || record.Subscription?.Topic.StartsWith(ResourceNames.GeneratedPrefix, StringComparison.Ordinal) == false;
+
+    /// <summary>The ACL names that guard bindings to the queue. No pattern lets a user bypass the topic of a subscription.</summary>
+    public Protection InboundProtection => StoresTopic ? Protection with { NeedsResource = true } : Protection;
+
     /// <summary>The ACL names that guard publishing through the default exchange.</summary>
-    public Protection DirectProtection => Protection with { Permission = DirectPermission };
+    public Protection DirectProtection => InboundProtection with { Permission = DirectPermission };
 
     /// <summary>The ACL names that guard creation and deletion, which never affect a topic that the queue does not own.</summary>
     public Protection OwnProtection => new(Resource.Topic(AclName), Permission);

@@ -14,6 +14,9 @@ internal static class ResourceNames
 {
     public const string DefaultVirtualHost = "/";
 
+    /// <summary>The prefix of the names that the server chooses.</summary>
+    public const string GeneratedPrefix = "amq.gen-";
+
     /// <summary>
     /// The prefix for names that would fall outside their virtual host. Virtual host prefixes have no underscore, so it cannot collide.
     /// </summary>

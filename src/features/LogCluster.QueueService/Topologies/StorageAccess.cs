@@ -8,20 +8,16 @@ using LogCluster.QueueService.Runtime;
 namespace LogCluster.QueueService.Topologies;
 
 /// <summary>
-/// Lets a user with read permission on a queue describe its group and read its topic, which is how the console and logctl show its status
-/// and messages. It grants no change, and nothing on a topic that the queue does not own. Thread-safe.
+/// Lets a user with read permission on a queue describe its topic and group, which is how the console and logctl show its status. It
+/// grants no READ, because the topic also contains acknowledged and purged messages (decision 0042). Thread-safe.
 /// </summary>
 internal sealed class StorageAccess(AmqpContext node, TopologyCache topology) : IQueueStorageAccess
 {
     public bool Permits(Caller caller, AclOperation operation, Resource resource)
     {
-        var isReadOnly =
-            (resource.Type, operation)
-            is
-                (ResourceType.Topic, AclOperation.Read)
-                or
-                (ResourceType.Topic or ResourceType.Group, AclOperation.Describe or AclOperation.DescribeConfigs);
-        if (!isReadOnly || node.Authorizer.CatalogFor(caller).IsEmpty || FindQueue(resource.Name) is not { } queue)
+        var describes =
+            resource.Type is ResourceType.Topic or ResourceType.Group && operation is AclOperation.Describe or AclOperation.DescribeConfigs;
+        if (!describes || node.Authorizer.CatalogFor(caller).IsEmpty || FindQueue(resource.Name) is not { } queue)
             return false;
         var access = new AmqpAccess(node.Authorizer, caller, "AMQP");
         return access.CatalogPermits(AclOperation.Read, queue.Permission)
@@ -30,8 +26,8 @@ internal sealed class StorageAccess(AmqpContext node, TopologyCache topology) : 
             && access.Allows(AclOperation.Read, queue.GroupProtection);
     }
 
-    /// <summary>A queue that owns its topic gives its group the same name.</summary>
-    private AmqpQueue? FindQueue(string topic) =>
+    /// <summary>Returns the queue that owns a topic and the group of the same name, or null.</summary>
+    public AmqpQueue? FindQueue(string topic) =>
         QueueResources.QueueIdOf(ConfigResource.Topic(topic), node.Image) is { } text
         && Uuid.TryParse(text, out var id)
         && topology.FindQueue(id) is { Record.OwnsTopic: true, IsDelayQueue: false } queue

@@ -58,6 +58,10 @@ public static class RpcCalls
     public static RpcCall<HttpCall, HttpReply> ForwardToRegistry { get; } =
         new(RpcId.ForwardToRegistry, ClusterAction, HttpRequestBytesMax, 10, Never);
 
+    // From a tool to the leader of a queue.
+    public static RpcCall<PeekQueueRequest, PeekQueueResponse> PeekQueue { get; } =
+        new(RpcId.PeekQueue, PerResource, SmallBytes, AdminTimeoutSeconds, Idempotent);
+
     // Queues, between brokers.
     public static RpcCall<QueuePartitions, EmptyMessage> LoadQueues { get; } =
         new(RpcId.LoadQueues, ClusterAction, BulkBytes, 6, Idempotent);

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Security;
+using LogCluster.Metadata.Controllers;
 using LogCluster.Metadata.Images;
 using LogCluster.Rules;
 
@@ -62,6 +63,9 @@ public readonly struct Access
     /// True for a caller with CLUSTER_ACTION. Only such a caller counts as a node of the cluster, whatever its requests claim.
     /// </summary>
     public bool IsNode => Allows(AclOperation.ClusterAction, Resource.Cluster);
+
+    /// <summary>Whether the caller has a RabbitMQ tag that grants the management API.</summary>
+    public bool HasManagementTag => AmqpCatalog.ManagementTags.Any(HasTag);
 
     /// <summary>Whether to ignore RabbitMQ tags and permissions.</summary>
     public bool UsesOnlyAcls { get; init; }
@@ -168,6 +172,8 @@ public readonly struct Access
     private AccessDecision Decide(AclOperation operation, Resource resource)
     {
         var decision = Policy.Decide(Acls, _caller, operation, resource);
+        if (decision.IsAllowed && FindDenialOfQueue(operation, resource) is { } denial)
+            return new(false, "an ACL for its queue says so", denial);
         return
             decision is { IsAllowed: false, Rule: null }
             && !UsesOnlyAcls
@@ -175,6 +181,21 @@ public readonly struct Access
             ? new(true, "the user has read permission on the queue")
             : decision;
     }
+
+    /// <summary>Returns the ACL that denies an operation on the AMQP queue that a topic or group stores, or null.</summary>
+    private Acl? FindDenialOfQueue(AclOperation operation, Resource storage) =>
+        storage.Name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal)
+        && storage.Type is ResourceType.Topic or ResourceType.Group
+        && _authorizer.Image is { } image
+        && QueueResources.QueueIdOf(
+            new(storage.Type == ResourceType.Topic ? ConfigResource.TopicType : ConfigResource.GroupType, storage.Name),
+            image
+        )
+            is not null
+        && image.Acls.Set.Find(_caller, operation, new(storage.Type, storage.Name[..^QueueResources.NameSuffix.Length]))
+            is { Permission: PermissionType.Deny } rule
+            ? rule
+            : null;
 
     private Fault? CheckWork(ConfigResource resource, List<(string Key, string? Value)> settings, ExchangeSource? source)
     {
@@ -191,6 +212,26 @@ public readonly struct Access
 
         return null;
     }
+
+    /// <summary>
+    /// Returns whether the caller is a RabbitMQ user who may use neither the management port nor the console. Superusers, users with Kafka
+    /// ACLs and users in the node configuration require no tag.
+    /// </summary>
+    public bool LacksManagementTag(Func<string, bool> isConfiguredUser) =>
+        !IsUnlimited
+        && _authorizer.CatalogFor(_caller).HasUser(_caller.Principal.Name)
+        && !HasManagementTag
+        && !isConfiguredUser(_caller.Principal.Name)
+        && $"{_caller.Principal}" is var user
+        && !_authorizer.Image!.Acls.ById.Values.Any(acl =>
+            acl.Principal == user && acl.Permission == PermissionType.Allow && !AmqpAclNames.Includes(acl)
+        );
+
+    /// <summary>Returns whether the catalog or an ACL gives the caller a RabbitMQ user tag. Being a superuser implies none.</summary>
+    public bool HasTag(string tag) =>
+        _authorizer.HasTag(_caller, tag)
+        || Acls?.Amqp?.Find(_caller, AclOperation.Describe, Resource.Topic(AmqpAclNames.TagStart + tag))
+            is { Permission: PermissionType.Allow };
 
     /// <summary>
     /// Returns whether a host-specific ACL could give this user more permissions from another host. If so, no proxy may act for the user.

@@ -53,6 +53,7 @@ public sealed class OpenMessages
             _defaultPriority = defaultPriority ?? 0,
             _selector = selector,
         };
+        found._fetcher.MayPeek = true;
         foreach (var (id, state) in states)
         {
             var end = found._fetcher.Ends[id];
@@ -72,13 +73,17 @@ public sealed class OpenMessages
 
     /// <summary>For work that would repeat acknowledged messages. Throws <see cref="AdminException"/> unless they are known.</summary>
     /// <param name="work">Begins a sentence.</param>
-    internal OpenMessages RequireExact(string queue, string work) =>
-        IsExact
+    internal OpenMessages RequireExact(string queue, string work)
+    {
+        // A peek omits expired messages, which the work would discard without their dead letters.
+        _fetcher.MayPeek = false;
+        return IsExact
             ? this
             : throw new AdminException(
                 $"The queue {queue} has messages that were acknowledged out of order, and cannot list them: Apache Kafka or an older node "
                     + $"stores its state, or you lack permission to see its arguments. {work} would repeat them."
             );
+    }
 
     /// <summary>False for a record that the queue is known to have finished.</summary>
     internal bool Includes(ConsumedRecord record) =>

@@ -45,6 +45,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     )
     {
         var fetcher = await query.OpenAsync(admin);
+        fetcher.MayPeek = true;
         var ledger = await RedriveLedger.ReadForDisplayAsync(admin, query.Topic);
         await foreach (var letter in await query.SelectAsync(admin, fetcher.ReadAsync(cancellation)))
             yield return (letter, ledger.Covers(letter));

@@ -71,7 +71,12 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
 
     private async Task<List<GroupLag>> WithAgesAsync(List<GroupLag> groups, CancellationToken cancellation)
     {
-        var timestamps = await FetchFirstUnreadAsync(groups.SelectMany(group => group.Partitions), stableEnds: null, cancellation);
+        var timestamps = await FetchFirstUnreadAsync(
+            groups.SelectMany(group => group.Partitions),
+            stableEnds: null,
+            cancellation,
+            mayPeek: groups.TrueForAll(group => group.Description.IsQueue)
+        );
         var wallClockMs = cluster.Time.WallClockMs();
         return groups.ConvertAll(group => group with { Partitions = [.. group.Partitions.Select(WithAge)] });
 
@@ -87,7 +92,8 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     internal async Task<Dictionary<(TopicPartition, long), long>> FetchFirstUnreadAsync(
         IEnumerable<PartitionLag> lags,
         IReadOnlyDictionary<TopicPartition, ListedOffset>? stableEnds,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool mayPeek = false
     )
     {
         var fetcher = new RecordFetcher(
@@ -100,7 +106,10 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
                 // A lag without its age is better than none.
                 SkipsFailedStorage = stableEnds is null,
             }
-        );
+        )
+        {
+            MayPeek = mayPeek,
+        };
         var wanted = new Dictionary<TopicPartition, Queue<long>>();
         foreach (var behind in lags.Where(lag => lag.FirstUnreadOffset is not null).GroupBy(lag => lag.Partition))
         {

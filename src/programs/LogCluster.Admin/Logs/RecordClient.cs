@@ -84,6 +84,7 @@ public sealed class RecordClient(Cluster cluster, OffsetClient offsetClient)
     )
     {
         var fetcher = await OpenAsync([partition], isCommittedOnly: false);
+        fetcher.MayPeek = true;
         var end = fetcher.Ends[partition];
         var wanted = new Queue<long>(offsets.Where(offset => offset >= fetcher.Positions[partition]).Distinct().Order());
         fetcher.Positions[partition] = wanted.FirstOrDefault(end);

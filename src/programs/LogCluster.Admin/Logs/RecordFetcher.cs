@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using LogCluster.Admin.Connections;
 using LogCluster.Networking;
 using LogCluster.Protocol;
+using LogCluster.Protocol.Rpc;
 using LogCluster.Records;
 
 namespace LogCluster.Admin.Logs;
@@ -23,6 +24,11 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     /// <summary>The offset after the last requested record. A partition without an entry has no end.</summary>
     public SortedDictionary<TopicPartition, long> Ends { get; } = [];
 
+    /// <summary>
+    /// Whether the ready and unacknowledged messages of an AMQP queue suffice. A user without READ on its topic then gets only those.
+    /// </summary>
+    internal bool MayPeek { get; set; }
+
     /// <summary>Returns records in order within each partition. Ends when every partition has reached its end.</summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
@@ -30,7 +36,11 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         while (Open() is { Count: > 0 })
         {
             _keptBytes = 0;
-            await FetchAsync(records, cancellation);
+            // The topic of a queue has one partition.
+            if (MayPeek && Open().FindAll(id => id.Partition == 0 && !_fetchable.Contains(id)) is [var queue, ..])
+                await cluster.Leaders.ForEachAsync([queue], (broker, _) => PeekAsync(broker, queue, records, cancellation));
+            else
+                await FetchAsync(records, cancellation);
 
             foreach (var record in records)
             {
@@ -60,12 +70,46 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
     /// <summary>The offsets after the last batch read, including batches without a visible record.</summary>
     private readonly SortedDictionary<TopicPartition, long> _readTo = [];
 
+    /// <summary>The partitions for which the leader has declined a peek.</summary>
+    private readonly HashSet<TopicPartition> _fetchable = [];
+
     private List<TopicPartition> Open() =>
         [
             .. Positions
                 .Where(position => !Ends.TryGetValue(position.Key, out var end) || position.Value < end)
                 .Select(position => position.Key),
         ];
+
+    /// <summary>Reads the next messages of a queue from its leader. Returns the partition if the call must be retried.</summary>
+    private async Task<IReadOnlyList<(TopicPartition Partition, ErrorCode Error)>> PeekAsync(
+        BrokerConnection broker,
+        TopicPartition id,
+        List<ConsumedRecord> records,
+        CancellationToken cancellation
+    )
+    {
+        var request = new PeekQueueRequest
+        {
+            Topic = id.Topic,
+            Partition = id.Partition,
+            Offset = Positions[id],
+        };
+        var result = await broker.Rpc.CallAsync(RpcCalls.PeekQueue, request).WaitAsync(cancellation);
+        if (result.Code.IsRetriable())
+            return [(id, result.Code)];
+        if (result.Code == ErrorCode.UnsupportedVersion || result.Response is { UsesFetch: true })
+        {
+            _fetchable.Add(id);
+            return [];
+        }
+
+        if (!result.IsSuccess)
+            throw new AdminException($"AMQP: {result.Error.Message ?? result.Code.Describe()}.") { Error = result.Code };
+        CollectPartition(id, new() { Records = new(result.Response.Batches) }, records);
+        if (!IsFull)
+            _readTo[id] = Math.Min(result.Response.NextOffset, Ends.GetValueOrDefault(id, long.MaxValue));
+        return [];
+    }
 
     /// <summary>Sends one fetch to each leader, or to the replica of the settings.</summary>
     private async Task FetchAsync(List<ConsumedRecord> records, CancellationToken cancellation)

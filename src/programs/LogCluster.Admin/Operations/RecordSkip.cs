@@ -67,6 +67,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
                     + "group stops delivering a record after share.delivery.count.limit attempts."
             );
         var fetcher = await admin.Records.OpenAsync([partition], new OffsetPosition.At(Math.Max(0, offset ?? outline.SuspectOffset)));
+        fetcher.MayPeek = true;
         var record = await fetcher.ReadAsync(cancellation).FirstOrDefaultAsync(cancellation);
         if (
             record is not null

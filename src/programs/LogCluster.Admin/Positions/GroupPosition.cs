@@ -13,6 +13,7 @@ public sealed class GroupPosition(AdminClient admin, string group, CancellationT
         foreach (var lag in lags.Where(lag => isWanted(lag.Partition) && lag.FirstUnreadOffset is not null))
         {
             var fetcher = await admin.Records.OpenAsync([lag.Partition], new OffsetPosition.At(lag.FirstUnreadOffset!.Value));
+            fetcher.MayPeek = true;
             await foreach (var record in fetcher.ReadAsync(cancellation).Take(countPerPartition))
                 yield return record;
         }

@@ -152,6 +152,9 @@ internal sealed class NodeAmqp(ModuleHost host, AmqpBudgets budgets, Installatio
     {
         table.Add(RpcCalls.ReadAmqp, (call, context) => ManageForToolAsync(context.Sender.Caller, "GET", call));
         table.Add(RpcCalls.ChangeAmqp, (call, context) => ManageForToolAsync(context.Sender.Caller, call.Method, call));
+        table.Add(RpcCalls.PeekQueue, async (request, context) =>
+            _built is { } service ? await service.PeekAsync(request, context) : new PeekQueueResponse { UsesFetch = true }
+        );
         table.Add(RpcCalls.SendLinkFrame, request => new() { IsAccepted = _built?.Receive(request.Frame) ?? false });
     }
 

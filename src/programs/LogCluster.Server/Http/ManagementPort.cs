@@ -129,7 +129,9 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         try
         {
             var checks = new ManagementChecks(node, (context.Connection.LocalPort, context.Request.IsHttps));
-            return await checks.TryServeAsync(request.Path, caller) ?? await ForwardAsync(request, context);
+            // The API rejects a user without a tag, also for a health check.
+            var lacksTag = node.AccessOf(caller, "a health check").LacksManagementTag(node.Authentication.HasPlainUser);
+            return (lacksTag ? null : await checks.TryServeAsync(request.Path, caller)) ?? await ForwardAsync(request, context);
         }
         catch (Exception e) when (e is not (IOException or OperationCanceledException))
         {

@@ -132,10 +132,13 @@ internal sealed partial class NodeConsoleAccess : IConsoleAccess
         _node.Authentication.ReportRefusal(NodeAuthentication.HttpListener, peer, reason);
 
     public string? RefusalOf(Caller caller) =>
-        _node.AccessOf(_isAnonymous ? Caller.Anonymous(caller.Host) : caller, "console").MayDoMoreElsewhere()
+        !_isAnonymous && _node.AccessOf(caller, "console").LacksManagementTag(_node.Authentication.HasPlainUser)
+            ? $"The console requires a management tag, and {caller.Principal.Name} has none. Use logctl, or ask an administrator to run: "
+                + $"logctl amqp users set {caller.Principal.Name} --tags management"
+        : _node.AccessOf(_isAnonymous ? Caller.Anonymous(caller.Host) : caller, "console").MayDoMoreElsewhere()
             ? $"ACLs restrict {caller.Principal.Name} by host, and the console would connect from the node's address. Use logctl "
                 + "console on your machine."
-            : null;
+        : null;
 
     public void OnFailure(Exception failure) => NodeConsole.Report(_node, failure);
 

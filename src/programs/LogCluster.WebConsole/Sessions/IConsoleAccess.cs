@@ -24,7 +24,7 @@ public interface IConsoleAccess
     /// <summary>Reports that a login at the provider has failed.</summary>
     void OnRefusedLogin(PeerAddress peer, string reason) { }
 
-    /// <summary>Asked for each call. Returns a sentence if the user may not use the console from there, and otherwise null.</summary>
+    /// <summary>Returns why the user may not use the console from there, or null. Called for a password login and each call.</summary>
     string? RefusalOf(Caller caller) => null;
 
     /// <summary>Reports an unexpected failure of a call.</summary>

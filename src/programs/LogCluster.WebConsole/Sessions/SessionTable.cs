@@ -65,6 +65,8 @@ internal sealed class SessionTable : IDisposable
                 StatusCodes.Status401Unauthorized,
                 isToken ? "The token is wrong." : "The user is unknown, or the password is wrong."
             );
+        if (Access.RefusalOf(HttpCaller.Of(context)) is { } refusal)
+            throw new RefusedException(StatusCodes.Status403Forbidden, refusal);
         Add(context, await OpenAsync(HttpCaller.Of(context), password));
     }
 
