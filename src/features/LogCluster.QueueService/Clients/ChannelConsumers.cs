@@ -1,9 +1,6 @@
-using System.Text;
 using LogCluster.Core;
 using LogCluster.Core.Buffers;
-using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
-using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Leaders;

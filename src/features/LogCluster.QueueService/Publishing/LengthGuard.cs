@@ -1,6 +1,4 @@
 using LogCluster.DeliveryEngine.Queues;
-using LogCluster.Node.Links;
-using LogCluster.Protocol;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -1,8 +1,8 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
+using LogCluster.Node.Links;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
-using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 

@@ -1,7 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Waiting;
 using LogCluster.Node.Links;
-using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Links;
 using LogCluster.QueueService.Publishing;
