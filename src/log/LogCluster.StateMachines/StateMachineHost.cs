@@ -90,7 +90,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// </summary>
     public int BaseSequence { get; init; } = -1;
 
-    public HostFailpoints Failpoints { get; init; } = HostFailpoints.None;
+    public HostRules Rules { get; init; } = HostRules.Default;
 
     /// <summary>
     /// Receives unexpected failures. If set, a command that throws fails alone, and any other failure makes the host back off and reload
@@ -287,7 +287,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     private void Lead()
     {
         _snapshots?.Abandon();
-        if (Failpoints.MustApply(_applier.NextOffset, _log.LogEndOffset))
+        if (Rules.MustApply(_applier.NextOffset, _log.LogEndOffset))
         {
             var hasCaughtUp = _applier.CatchUp(_log.LogEndOffset);
             if (!hasCaughtUp)
@@ -465,7 +465,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         if (decision.Deferred is { } deferred)
             _replies.Defer(deferred);
         var endOffset = _baseOffset + _batch.RecordCount;
-        _decisions.Add((decision, Failpoints.ReplyAfter(_batch.RecordCount > from ? endOffset : decision.DependsOnOffset ?? endOffset)));
+        _decisions.Add((decision, Rules.ReplyAfter(_batch.RecordCount > from ? endOffset : decision.DependsOnOffset ?? endOffset)));
     }
 
     private void Begin(in TransactionPart part)
@@ -508,7 +508,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         _timers.CancelAll();
         _replies.FailAll(NotLeading());
         // Only the offset committed during its own leadership is safe: since then another leader may have written the log.
-        if (Failpoints.MustForget(_machine.HasDerivedState, _applier.NextOffset, _committedOffset))
+        if (Rules.MustForget(_machine.HasDerivedState, _applier.NextOffset, _committedOffset))
             _applier.Reset();
     }
 

@@ -56,7 +56,7 @@ public sealed class InjectedNodeBugTests
     [Fact]
     public void A_trim_that_waits_for_a_stalled_high_watermark_is_caught() =>
         AssertFails<Admin.Connections.AdminException>(
-            probe => probe with { Replication = context => context with { Failpoints = new NeverStalled() } },
+            probe => probe with { Replication = context => context with { Rules = new NeverStalled() } },
             () =>
             {
                 using var tests = new BelowMinIsrTests();
@@ -74,7 +74,7 @@ public sealed class InjectedNodeBugTests
         Assert.ThrowsAny<TException>(test);
     }
 
-    private sealed class NeverStalled : InSyncFailpoints
+    private sealed class NeverStalled : InSyncRules
     {
         public override bool IsStalled(bool hasEnoughInSync) => false;
     }

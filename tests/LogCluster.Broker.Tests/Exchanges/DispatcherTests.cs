@@ -18,7 +18,7 @@ public sealed class DispatcherTests
     private const int CheckAttempts = 2;
 
     [Fact]
-    public void Messages_leave_when_and_where_the_model_says_across_reloads() => Seeds.Pass(random => Run(random, ExchangeFailpoints.None));
+    public void Messages_leave_when_and_where_the_model_says_across_reloads() => Seeds.Pass(random => Run(random, ExchangeRules.Default));
 
     [Fact]
     public void The_model_notices_ids_that_are_forgotten_early() => Seeds.Catch(random => Run(random, new ForgetsIdsEarly()));
@@ -26,13 +26,13 @@ public sealed class DispatcherTests
     [Fact]
     public void The_model_notices_cancelled_messages_that_come_back() => Seeds.Catch(random => Run(random, new DropsTombstones()));
 
-    private static void Run(Random random, ExchangeFailpoints failpoints)
+    private static void Run(Random random, ExchangeRules rules)
     {
         using var log = new StoreLog();
         var hasDeadLetters = random.Next(2) == 0;
         var model = new Model(hasDeadLetters);
         var outboxes = new ListedOutboxes(hasDeadLetters);
-        var (exchange, schedule, dispatcher) = Load(log, failpoints, outboxes);
+        var (exchange, schedule, dispatcher) = Load(log, rules, outboxes);
         string?[] actions = [null, null, null, "cancel", "replace", "prepare", "prepare", "commit", "rollback"];
         for (var offset = 0; offset < 200; offset++)
         {
@@ -52,7 +52,7 @@ public sealed class DispatcherTests
                 dispatcher.FireDue(exchange.WallClockMs, countMax: 3);
             Commit();
             if (random.Next(20) == 0)
-                (exchange, schedule, dispatcher) = Load(log, failpoints, outboxes);
+                (exchange, schedule, dispatcher) = Load(log, rules, outboxes);
 
             Assert.Equal(model.Sent, outboxes.Sent);
             Assert.Equal(model.Pending.Select(one => one.Offset), schedule.All.OfType<Scheduled>().Select(one => one.Message.Offset));
@@ -65,7 +65,7 @@ public sealed class DispatcherTests
         void Commit() => exchange.Store.Commit(VersionPrefix.Encode(exchange.State), long.MaxValue);
     }
 
-    private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeFailpoints failpoints, IOutboxes outboxes)
+    private static (ExchangeContext, MessageSchedule, Dispatcher) Load(StoreLog log, ExchangeRules rules, IOutboxes outboxes)
     {
         var overrides = TopicConfigs
             .NoOverrides.Add("exchange.type", "fanout")
@@ -75,9 +75,9 @@ public sealed class DispatcherTests
             .Add("exchange.check.interval.ms", $"{CheckIntervalMs}")
             .Add("exchange.check.attempts", $"{CheckAttempts}");
         var instructions = new InstructionReader("x", ExchangeSettings.Of(new(NodeConfig.Defaults, overrides))!, 1, 1_000);
-        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), failpoints), instructions, log.Memory, log.Time)
+        var exchange = new ExchangeContext(new("x", 0), new LogStore(log.Lead(), rules), instructions, log.Memory, log.Time)
         {
-            Failpoints = failpoints,
+            Rules = rules,
         };
         var schedule = new MessageSchedule(exchange.Store, exchange.State);
         return (exchange, schedule, new(exchange, schedule, outboxes));
@@ -179,12 +179,12 @@ public sealed class DispatcherTests
         }
     }
 
-    private sealed class ForgetsIdsEarly : ExchangeFailpoints
+    private sealed class ForgetsIdsEarly : ExchangeRules
     {
         public override bool IsDuplicate(long ageMs, long windowMs) => ageMs < windowMs - 1;
     }
 
-    private sealed class DropsTombstones : ExchangeFailpoints
+    private sealed class DropsTombstones : ExchangeRules
     {
         public override bool MayDropTombstones(bool hasOlderRuns) => true;
     }

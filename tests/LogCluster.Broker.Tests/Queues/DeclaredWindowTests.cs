@@ -17,12 +17,12 @@ public sealed class DeclaredWindowTests
 {
     [Fact]
     public void Consumers_and_members_get_what_the_model_gives_them_across_fail_overs() =>
-        Seeds.Pass(random => new Comparison(random, QueueFailpoints.None).Run());
+        Seeds.Pass(random => new Comparison(random, QueueRules.Default).Run());
 
     /// <summary>The model has no read-ahead limit, so the window keeps its real size.</summary>
     [Fact]
     public void A_cursor_selects_what_the_model_gives_it_across_failovers() =>
-        Seeds.Pass(random => Knob.With((_, _, real) => real, new Comparison(random, QueueFailpoints.None) { Selects = true }.Run));
+        Seeds.Pass(random => Knob.With((_, _, real) => real, new Comparison(random, QueueRules.Default) { Selects = true }.Run));
 
     [Fact]
     public void The_model_notices_a_delivery_beyond_the_stored_mark() =>
@@ -32,7 +32,7 @@ public sealed class DeclaredWindowTests
     public void The_model_notices_an_attempt_too_few() =>
         Seeds.Catch(random => new Comparison(random, new InjectedQueueBugs.OneAttemptLess()).Run());
 
-    private sealed class Comparison(Random random, QueueFailpoints failpoints) : IQueueObserver
+    private sealed class Comparison(Random random, QueueRules rules) : IQueueObserver
     {
         private const string Member = "member";
 
@@ -96,7 +96,7 @@ public sealed class DeclaredWindowTests
         {
             _holders = [new(), new()];
             _cursor = null;
-            _window = new(_stored with { Ranges = [.. _ranges.All] }, _log.Count, _settings, failpoints, this)
+            _window = new(_stored with { Ranges = [.. _ranges.All] }, _log.Count, _settings, rules, this)
             {
                 Marks = new(marks.Select(mark => Math.Min(mark, _log.Count))),
             };

@@ -11,7 +11,7 @@ public sealed class DeliveryWindowTests
 {
     [Fact]
     public void A_window_delivers_what_the_model_delivers_across_fail_overs() =>
-        Seeds.Pass(random => new Comparison(random, QueueFailpoints.None).Run());
+        Seeds.Pass(random => new Comparison(random, QueueRules.Default).Run());
 
     [Fact]
     public void The_model_notices_keys_that_overtake() => Seeds.Catch(random => new Comparison(random, new KeysOvertake()).Run());
@@ -20,7 +20,7 @@ public sealed class DeliveryWindowTests
     public void The_model_notices_deliveries_that_are_not_stored() =>
         Seeds.Catch(random => new Comparison(random, new DeliveriesNotStored()).Run());
 
-    private sealed class Comparison(Random random, QueueFailpoints failpoints) : IQueueObserver
+    private sealed class Comparison(Random random, QueueRules rules) : IQueueObserver
     {
         private readonly QueueSettings _settings = new()
         {
@@ -42,7 +42,7 @@ public sealed class DeliveryWindowTests
 
         public void Run()
         {
-            _window = new(ShareState.None with { StartOffset = 0 }, logEndOffset: 0, _settings, failpoints, this);
+            _window = new(ShareState.None with { StartOffset = 0 }, logEndOffset: 0, _settings, rules, this);
             for (var step = 0; step < 400; step++)
             {
                 var member = $"member {random.Next(3)}";
@@ -188,7 +188,7 @@ public sealed class DeliveryWindowTests
                 },
                 _jobs.Count,
                 _settings,
-                failpoints,
+                rules,
                 this
             );
             _window.Advance(_nowMs, _nowMs, (0, _jobs.Count));
@@ -260,12 +260,12 @@ public sealed class DeliveryWindowTests
         public long UntilMs { get; set; }
     }
 
-    private sealed class KeysOvertake : QueueFailpoints
+    private sealed class KeysOvertake : QueueRules
     {
         public override bool WaitsForEarlierOfKey => false;
     }
 
-    private sealed class DeliveriesNotStored : QueueFailpoints
+    private sealed class DeliveriesNotStored : QueueRules
     {
         public override bool StoresDeliveries => false;
     }

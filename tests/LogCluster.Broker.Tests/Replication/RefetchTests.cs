@@ -137,7 +137,7 @@ public sealed class RefetchTests : IDisposable
     private void Start(bool reportsMarks = true)
     {
         if (!reportsMarks)
-            _cluster.Replication = context => context with { Failpoints = new WithoutMarks() };
+            _cluster.Replication = context => context with { Rules = new WithoutMarks() };
         for (var id = 1; id <= 4; id++)
             _cluster.Start(id);
         var request = Requests.CreateTopic("t", partitions: -1, ("cleanup.policy", "compact"), ("min.insync.replicas", "1"));
@@ -200,7 +200,7 @@ public sealed class RefetchTests : IDisposable
 
     private PartitionLog LogOf(int id) => _cluster.Node(id).Replicas!.Partitions.Find("t", 0)!.Log;
 
-    private sealed class WithoutMarks : InSyncFailpoints
+    private sealed class WithoutMarks : InSyncRules
     {
         public override CompactionMark? ReportedMark(CompactionMark? mark) => null;
     }

@@ -21,7 +21,7 @@ public sealed class ShipperTests
     private static readonly ImmutableList<int> All = [.. Enumerable.Range(0, RecordCount)];
 
     [Fact]
-    public void Each_record_arrives_once_and_in_order_or_is_taken_back() => Seeds.Pass(random => Compare(random, ShippingFailpoints.None));
+    public void Each_record_arrives_once_and_in_order_or_is_taken_back() => Seeds.Pass(random => Compare(random, ShippingRules.Default));
 
     [Fact]
     public void The_model_notices_new_sequences_after_a_fail_over() => Seeds.Catch(random => Compare(random, new ForgetsSequences()));
@@ -41,16 +41,16 @@ public sealed class ShipperTests
         var random = new Random(1);
         var target = new Target(random, oldName, error);
         var stored = new Shipment(Old, [new(0, [RecordOf(0)], ProducerId: 1_000)], imageOffset);
-        var source = Ship(random, new(All, [0], stored, []), target, ShippingFailpoints.None);
+        var source = Ship(random, new(All, [0], stored, []), target, ShippingRules.Default);
         Assert.Equal(isGone ? 0 : RecordCount, source.Left.Count);
         Assert.Equal(isGone ? null : stored, source.InFlight);
         Assert.Equal(isGone, target.Arrived.Concat(source.TakenBack).Contains(0));
     }
 
-    private static void Compare(Random random, ShippingFailpoints failpoints)
+    private static void Compare(Random random, ShippingRules rules)
     {
         var target = new Target(random);
-        var source = Ship(random, new(All, [], null, []), target, failpoints);
+        var source = Ship(random, new(All, [], null, []), target, rules);
         Assert.Equal(Enumerable.Range(0, RecordCount), target.Arrived.Concat(source.TakenBack).Order());
         Assert.All(target.Arrived.GroupBy(number => number % PartitionCount), numbers => Assert.Equal(numbers.Order(), numbers));
         Assert.Equal(All.Where(IsAwkward), source.TakenBack.Order());
@@ -58,7 +58,7 @@ public sealed class ShipperTests
     }
 
     /// <summary>Lets one leader after the other ship, and returns what is stored at the end.</summary>
-    private static SourceState Ship(Random random, SourceState stored, Target target, ShippingFailpoints failpoints)
+    private static SourceState Ship(Random random, SourceState stored, Target target, ShippingRules rules)
     {
         var world = new SimulatedWorld(random.Next());
         var node = world.AddNode("leader");
@@ -67,7 +67,7 @@ public sealed class ShipperTests
             for (var leader = 0; leader < 300 && stored.Left.Count > 0; leader++)
             {
                 var source = new Source(random, stored);
-                await new Shipper(source, target, failpoints, node.Time).ShipAllAsync();
+                await new Shipper(source, target, rules, node.Time).ShipAllAsync();
                 stored = source.Committed;
             }
         });
@@ -195,12 +195,12 @@ public sealed class ShipperTests
         }
     }
 
-    private sealed class ForgetsSequences : ShippingFailpoints
+    private sealed class ForgetsSequences : ShippingRules
     {
         public override bool RepeatsSequences => false;
     }
 
-    private sealed class IgnoresErrors : ShippingFailpoints
+    private sealed class IgnoresErrors : ShippingRules
     {
         public override bool IsDelivered(ErrorCode result) => result is ErrorCode.None or ErrorCode.RequestTimedOut;
     }

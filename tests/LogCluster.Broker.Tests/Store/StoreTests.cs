@@ -11,7 +11,7 @@ public sealed class StoreTests
 {
     [Fact]
     public void A_tree_reads_like_a_sorted_dictionary_through_flushes_and_merges() =>
-        Seeds.Pass(random => RunTree(random, new NoFailpoints()));
+        Seeds.Pass(random => RunTree(random, new DefaultRules()));
 
     [Fact]
     public void The_model_notices_a_tree_that_drops_tombstones() => Seeds.Catch(random => RunTree(random, new DropsTombstones()));
@@ -20,7 +20,7 @@ public sealed class StoreTests
     public void The_model_notices_a_merge_that_misses_a_trim() => Seeds.Catch(random => RunTree(random, new MergesMissTrims()));
 
     [Fact]
-    public void A_new_leader_finds_the_last_whole_commit_despite_retention() => Seeds.Pass(random => RunStore(random, new NoFailpoints()));
+    public void A_new_leader_finds_the_last_whole_commit_despite_retention() => Seeds.Pass(random => RunStore(random, new DefaultRules()));
 
     [Fact]
     public void The_model_notices_a_store_that_forgets_trims() => Seeds.Catch(random => RunStore(random, new ForgetsTrims()));
@@ -31,7 +31,7 @@ public sealed class StoreTests
     private static void RunShared(Random random)
     {
         using var log = new StoreLog();
-        var store = new LogStore(log.Lead(), new NoFailpoints());
+        var store = new LogStore(log.Lead(), new DefaultRules());
         string[] names = ["a", "b", "c", "d"];
         var models = names.ToDictionary(name => name, _ => Model.Empty, StringComparer.Ordinal);
         for (var serial = 0; serial < 150; )
@@ -56,17 +56,17 @@ public sealed class StoreTests
             store.Commit([], long.MaxValue);
             log.Partition.DeleteBelow(store.NeededFromOffset);
             if (random.Next(8) == 0)
-                store = new(log.Lead(), new NoFailpoints());
+                store = new(log.Lead(), new DefaultRules());
             Assert.False(store.IsIncomplete);
             var read = names[random.Next(names.Length)];
             AssertSame(random, models[read], store.Tree(read));
         }
     }
 
-    private static void RunTree(Random random, StoreFailpoints failpoints)
+    private static void RunTree(Random random, StoreRules rules)
     {
         using var log = new StoreLog();
-        var tree = new SortedTree("t", log.Lead(), [], failpoints) { IsHashed = random.Next(2) == 0 };
+        var tree = new SortedTree("t", log.Lead(), [], rules) { IsHashed = random.Next(2) == 0 };
         var model = Model.Empty;
         for (var step = 0; step < 150; step++)
         {
@@ -79,10 +79,10 @@ public sealed class StoreTests
         }
     }
 
-    private static void RunStore(Random random, StoreFailpoints failpoints)
+    private static void RunStore(Random random, StoreRules rules)
     {
         using var log = new StoreLog();
-        var store = new LogStore(log.Lead(), failpoints);
+        var store = new LogStore(log.Lead(), rules);
         (Model Tree, byte[] State) committed = (Model.Empty, []);
         for (var step = 0; step < 100; step++)
         {
@@ -100,7 +100,7 @@ public sealed class StoreTests
 
             if (isTorn || random.Next(15) == 0)
             {
-                store = new(log.Lead(isTorn ? random.NextInt64(endOffset, store.Address + 1) : null), failpoints);
+                store = new(log.Lead(isTorn ? random.NextInt64(endOffset, store.Address + 1) : null), rules);
                 Assert.False(store.IsIncomplete);
                 log.Partition.DeleteBelow(store.NeededFromOffset);
                 Assert.Equal(committed.State, store.LoadedState);
@@ -151,19 +151,19 @@ public sealed class StoreTests
 
     private static string? TextOf(ReadOnlyMemory<byte>? value) => value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : null;
 
-    private sealed class NoFailpoints : StoreFailpoints;
+    private sealed class DefaultRules : StoreRules;
 
-    private sealed class DropsTombstones : StoreFailpoints
+    private sealed class DropsTombstones : StoreRules
     {
         public override bool MayDropTombstones(bool hasOlderRuns) => true;
     }
 
-    private sealed class MergesMissTrims : StoreFailpoints
+    private sealed class MergesMissTrims : StoreRules
     {
         public override bool TrimsMerges => false;
     }
 
-    private sealed class ForgetsTrims : StoreFailpoints
+    private sealed class ForgetsTrims : StoreRules
     {
         public override bool LogsTrims => false;
     }

@@ -175,7 +175,7 @@ public sealed class TieredFormatTests
         new(
             Records().Aggregate(PartitionSegments.None, (sum, value) => RemoteRecords.Apply(value, _ => sum)!.Value.Segments),
             [.. history.Select(entry => new EpochStart(new(entry.Epoch), entry.Offset))],
-            TieringFailpoints.None
+            TieringRules.Default
         );
 
     private static List<RemoteSegment> Started() =>

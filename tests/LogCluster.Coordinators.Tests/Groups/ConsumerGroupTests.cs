@@ -387,11 +387,11 @@ public sealed class ConsumerGroupTests
     [Fact]
     public void The_injected_bug_that_fences_a_retried_heartbeat_is_caught()
     {
-        _groups = new(new() { MemberFailpoints = new FencesRetries() }) { Image = _groups.Image };
+        _groups = new(new() { MemberRules = new FencesRetries() }) { Image = _groups.Image };
         Assert.Throws<Xunit.Sdk.EqualException>(A_heartbeat_that_is_retried_without_its_partitions_gets_the_missed_assignment);
     }
 
-    private sealed class FencesRetries : MemberFailpoints
+    private sealed class FencesRetries : MemberRules
     {
         public override bool MayRetryEpoch(bool? listsOnlyAssigned) => listsOnlyAssigned == true;
     }

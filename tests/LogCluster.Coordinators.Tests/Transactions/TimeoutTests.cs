@@ -33,7 +33,7 @@ public sealed class TimeoutTests
 
     [Fact]
     public void A_two_phase_commit_that_kafka_has_begun_never_times_out() =>
-        Assert.False(TransactionFailpoints.None.HasTimedOut(new Transaction(Id) { TimeoutMs = int.MaxValue }, openMs: long.MaxValue));
+        Assert.False(TransactionRules.Default.HasTimedOut(new Transaction(Id) { TimeoutMs = int.MaxValue }, openMs: long.MaxValue));
 
     [Theory]
     [InlineData((short)2)]

@@ -6,8 +6,8 @@ namespace LogCluster.Replication.Tests.InSync;
 /// <summary>Mistakes from other implementations or earlier versions, each in one rule.</summary>
 internal static class InSyncMistakes
 {
-    public static IReadOnlyDictionary<string, InSyncFailpoints> All { get; } =
-        new SortedDictionary<string, InSyncFailpoints>(StringComparer.Ordinal)
+    public static IReadOnlyDictionary<string, InSyncRules> All { get; } =
+        new SortedDictionary<string, InSyncRules>(StringComparer.Ordinal)
         {
             ["acknowledges before the in-sync set has it"] = new WaitsForNoReplica(),
             ["takes the high watermark from a follower that is about to leave the set"] = new ShrinksBeforeTheAnswer(),
@@ -19,43 +19,43 @@ internal static class InSyncMistakes
             ["waits for the replicas outside the ISR instead of its members"] = new CountsNonMembers(),
         };
 
-    private sealed class WaitsForNoReplica : InSyncFailpoints
+    private sealed class WaitsForNoReplica : InSyncRules
     {
         public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => false;
     }
 
-    private sealed class ShrinksBeforeTheAnswer : InSyncFailpoints
+    private sealed class ShrinksBeforeTheAnswer : InSyncRules
     {
         public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
             pending?.Contains(broker) ?? isCommitted;
     }
 
-    private sealed class NoDivergence : InSyncFailpoints
+    private sealed class NoDivergence : InSyncRules
     {
         public override OffsetAndEpoch? DivergenceOf(OffsetAndEpoch leaderEnd, OffsetAndEpoch replicaEnd) => null;
     }
 
-    private sealed class TruncatesByOffsetAlone : InSyncFailpoints
+    private sealed class TruncatesByOffsetAlone : InSyncRules
     {
         public override long TruncationOffset(OffsetAndEpoch ownEnd, OffsetAndEpoch diverging) => diverging.Offset;
     }
 
-    private sealed class JoinsAtOnce : InSyncFailpoints
+    private sealed class JoinsAtOnce : InSyncRules
     {
         public override bool MayJoin(long replicaEndOffset, long highWatermark, long epochStartOffset) => true;
     }
 
-    private sealed class JoinsAtOldHighWatermark : InSyncFailpoints
+    private sealed class JoinsAtOldHighWatermark : InSyncRules
     {
         public override bool MayJoin(long replicaEndOffset, long highWatermark, long epochStartOffset) => replicaEndOffset >= highWatermark;
     }
 
-    private sealed class BelievesMoreThanItHas : InSyncFailpoints
+    private sealed class BelievesMoreThanItHas : InSyncRules
     {
         public override long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => leaderHighWatermark;
     }
 
-    private sealed class CountsNonMembers : InSyncFailpoints
+    private sealed class CountsNonMembers : InSyncRules
     {
         public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => !mayBeMember;
     }

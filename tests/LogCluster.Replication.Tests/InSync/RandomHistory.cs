@@ -20,10 +20,10 @@ internal sealed class RandomHistory : IDisposable
     private readonly List<(ReplicaNode Node, Partition Life, InSyncProposal Proposal, AlterPartitionResult Answer)> _lateDecisions = [];
     private int _values;
 
-    public RandomHistory(int seed, InSyncFailpoints failpoints)
+    public RandomHistory(int seed, InSyncRules rules)
     {
         _random = new Random(seed);
-        _cluster = new ReplicaCluster(minInSyncReplicas: 2, failpoints, seed);
+        _cluster = new ReplicaCluster(minInSyncReplicas: 2, rules, seed);
         // Fetches return one batch at a time, so that lagging replicas stay behind for a while.
         foreach (var node in _cluster.Nodes)
             node.FetchBytesMax = 1;

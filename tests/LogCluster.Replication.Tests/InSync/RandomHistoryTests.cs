@@ -20,7 +20,7 @@ public sealed class RandomHistoryTests
         var acknowledged = 0;
         for (var seed = part * SeedsOfATest; seed < (part + 1) * SeedsOfATest; seed++)
         {
-            using var history = new RandomHistory(seed, InSyncFailpoints.None);
+            using var history = new RandomHistory(seed, InSyncRules.Default);
             var violation = history.Run();
             Assert.True(violation is null, $"seed {seed}: {violation}");
             acknowledged += history.AcknowledgedCount;

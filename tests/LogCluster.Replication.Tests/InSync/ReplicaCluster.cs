@@ -9,7 +9,7 @@ namespace LogCluster.Replication.Tests.InSync;
 /// </summary>
 internal sealed class ReplicaCluster : IDisposable
 {
-    public ReplicaCluster(int minInSyncReplicas = 1, InSyncFailpoints? failpoints = null, int seed = 0)
+    public ReplicaCluster(int minInSyncReplicas = 1, InSyncRules? rules = null, int seed = 0)
     {
         NodeId[] ids = [new(1), new(2), new(3)];
         Controller = new ReferenceController(ids);
@@ -21,7 +21,7 @@ internal sealed class ReplicaCluster : IDisposable
                 Controller,
                 Time,
                 settings,
-                failpoints ?? InSyncFailpoints.None,
+                rules ?? InSyncRules.Default,
                 (seed * 10) + id.Value
             )),
         ];

@@ -30,7 +30,7 @@ internal sealed class ReplicaNode : IDisposable
         ReferenceController controller,
         FakeTimeProvider time,
         PartitionSettings settings,
-        InSyncFailpoints failpoints,
+        InSyncRules rules,
         int diskSeed = 0
     )
     {
@@ -41,7 +41,7 @@ internal sealed class ReplicaNode : IDisposable
         _disk = NewDisk(diskSeed);
         _context = new ReplicationContext(id, time, controller)
         {
-            Failpoints = failpoints,
+            Rules = rules,
             ReplicaLagMsMax = 30_000,
             Proposed = _ => { },
             Interleave = RunBeforeRead,

@@ -7,7 +7,7 @@ namespace LogCluster.Replication.Tests.Quorum;
 
 public sealed class VoterSetTests
 {
-    private static readonly QuorumFailpoints Failpoints = QuorumFailpoints.None;
+    private static readonly QuorumRules Rules = QuorumRules.Default;
 
     private static ReplicaKey Key(int id, int directory = 0) => new(new NodeId(id), new Uuid((ulong)directory));
 
@@ -49,7 +49,7 @@ public sealed class VoterSetTests
             var ends = Enumerable.Range(0, random.Next(1, 8)).Select(_ => (long)random.Next(-1, 10)).ToList();
             var majority = (ends.Count / 2) + 1;
             var counted = Enumerable.Range(-1, 11).Last(offset => ends.Count(end => end >= offset) >= majority);
-            Assert.Equal(counted, Failpoints.MajorityOffset(ends, majority));
+            Assert.Equal(counted, Rules.MajorityOffset(ends, majority));
         }
     }
 

@@ -47,7 +47,7 @@ public static class AmqpScenario
         NodeProbe probe = mistake switch
         {
             null => new(),
-            LeaseBug => new() { Replication = context => context with { Failpoints = new RenewsOnArrival() } },
+            LeaseBug => new() { Replication = context => context with { Rules = new RenewsOnArrival() } },
             _ => new() { Amqp = Failpoints[mistake] },
         };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims, clocksJump: true);
@@ -57,7 +57,7 @@ public static class AmqpScenario
         return new(seed, violation, world.TraceHash, world.EventCount, work.ConfirmedCount, work.DeliveryCount, world.TraceLines);
     }
 
-    private sealed class RenewsOnArrival : InSyncFailpoints
+    private sealed class RenewsOnArrival : InSyncRules
     {
         public override long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => arrivedMs;
     }

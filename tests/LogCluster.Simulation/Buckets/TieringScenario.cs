@@ -21,15 +21,15 @@ public static class TieringScenario
     /// <summary>A bug has a plan in which it has consequences, or else runs in the seeds with transactions.</summary>
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
-        ["counts-unfinished-copies"] = OfFailpoints(new CountsUnfinishedCopies()).Under(ClusterFault.BucketTrouble),
-        ["ignores-the-epochs-of-segments"] = OfFailpoints(new IgnoresEpochs()) with { Plan = ClusterPlan.WithUncleanElections },
+        ["counts-unfinished-copies"] = OfRules(new CountsUnfinishedCopies()).Under(ClusterFault.BucketTrouble),
+        ["ignores-the-epochs-of-segments"] = OfRules(new IgnoresEpochs()) with { Plan = ClusterPlan.WithUncleanElections },
         ["list-of-segments-not-flushed"] = new()
         {
             OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, IsListOfSegments)),
             Plan = random => ClusterPlan.WithJournal(random) with { Faults = [ClusterFault.PowerLossOfAll] },
         },
-        ["misses-aborts-in-later-segments"] = OfFailpoints(new SeeksAbortsInOneSegment()),
-        ["sweeps-before-the-puts-have-ended"] = OfFailpoints(new SweepsAtOnce()).Under(ClusterFault.BucketTrouble),
+        ["misses-aborts-in-later-segments"] = OfRules(new SeeksAbortsInOneSegment()),
+        ["sweeps-before-the-puts-have-ended"] = OfRules(new SweepsAtOnce()).Under(ClusterFault.BucketTrouble),
     };
 
     public static IEnumerable<string> Mistakes => All.Keys;
@@ -84,25 +84,25 @@ public static class TieringScenario
             ],
         };
 
-    private static ClusterMistake OfFailpoints(TieringFailpoints failpoints) =>
-        new() { Probe = _ => new NodeProbe { Tiering = failpoints } };
+    private static ClusterMistake OfRules(TieringRules rules) =>
+        new() { Probe = _ => new NodeProbe { Tiering = rules } };
 
-    private sealed class CountsUnfinishedCopies : TieringFailpoints
+    private sealed class CountsUnfinishedCopies : TieringRules
     {
         public override bool Counts(RemoteSegment segment) => segment.State is SegmentState.CopyStarted or SegmentState.CopyFinished;
     }
 
-    private sealed class IgnoresEpochs : TieringFailpoints
+    private sealed class IgnoresEpochs : TieringRules
     {
         public override long SharedEndOffset(RemoteSegment segment, IReadOnlyList<EpochStart> history) => segment.EndOffset;
     }
 
-    private sealed class SeeksAbortsInOneSegment : TieringFailpoints
+    private sealed class SeeksAbortsInOneSegment : TieringRules
     {
         public override bool SeeksAbortsInLaterSegments => false;
     }
 
-    private sealed class SweepsAtOnce : TieringFailpoints
+    private sealed class SweepsAtOnce : TieringRules
     {
         public override int AbandonedAfterIntervals => 0;
     }

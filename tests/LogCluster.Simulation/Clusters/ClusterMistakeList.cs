@@ -16,31 +16,31 @@ public static class ClusterMistakeList
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
         ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterMistake
-            .OfFailpoints(new WaitsForNoReplica())
+            .OfRules(new WaitsForNoReplica())
             .Under(ClusterFault.CutFromNodes),
         ["acknowledges-with-too-few-in-sync"] = ClusterMistake
-            .OfFailpoints(new NeedsOneInSync())
+            .OfRules(new NeedsOneInSync())
             .Under(ClusterFault.KillOne)
             .With(plan => plan.WithReplicas(2, minInSync: 2)),
-        ["takes-requests-of-any-leader-epoch"] = ClusterMistake.OfFailpoints(new AcceptsAnyEpoch()),
+        ["takes-requests-of-any-leader-epoch"] = ClusterMistake.OfRules(new AcceptsAnyEpoch()),
         ["high-watermark-of-who-is-not-in-sync"] = ClusterMistake
-            .OfFailpoints(new WaitsForReplicasOutOfSync())
+            .OfRules(new WaitsForReplicasOutOfSync())
             .Under(ClusterFault.CutFromNodes),
-        ["shrinks-before-the-answer"] = ClusterMistake.OfFailpoints(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
+        ["shrinks-before-the-answer"] = ClusterMistake.OfRules(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
         ["joins-before-it-has-caught-up"] = ClusterMistake
-            .OfFailpoints(new JoinsAtOnce())
+            .OfRules(new JoinsAtOnce())
             .Under(ClusterFault.RollingRestart)
             .With(plan => plan with { MoreSettings = [("replica.fetch.max.bytes", "1")] }),
-        ["no-epoch-check-on-truncation"] = ClusterMistake.OfFailpoints(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
-        ["truncates-nothing"] = ClusterMistake.OfFailpoints(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
+        ["no-epoch-check-on-truncation"] = ClusterMistake.OfRules(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
+        ["truncates-nothing"] = ClusterMistake.OfRules(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
         ["follower-commits-all-that-it-has"] = ClusterMistake
-            .OfFailpoints(new FollowerCommitsAll())
+            .OfRules(new FollowerCommitsAll())
             .Under(ClusterFault.BadNetwork, ClusterFault.OneDirectionCut, ClusterFault.KillLeader)
             .With(plan => plan with { FaultCount = 8, Overlaps = true }),
         ["no-crc-check-of-old-segments"] = new ClusterMistake { OnDisk = () => new NoCrcCheckInRecovery(onlySealed: true) }.Under(
             ClusterFault.BitFlips
         ),
-        ["repairs-only-a-part-of-the-damage"] = ClusterMistake.OfFailpoints(new RepairsNothing()).Under(ClusterFault.BitFlips),
+        ["repairs-only-a-part-of-the-damage"] = ClusterMistake.OfRules(new RepairsNothing()).Under(ClusterFault.BitFlips),
         ["unclean-replica-elected"] = new ClusterMistake { Settings = [("unclean.leader.election.enable", "true")] }
             .Under(ClusterFault.DeathOfTheLastInSync)
             .With(plan => plan.WithReplicas(2, minInSync: 1)),
@@ -97,68 +97,68 @@ public static class ClusterMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private sealed class RespondsBeforeCommit : HostFailpoints
+    private sealed class RespondsBeforeCommit : HostRules
     {
         public override long ReplyAfter(long dependsOnOffset) => 0;
     }
 
-    private sealed class KeepsState : HostFailpoints
+    private sealed class KeepsState : HostRules
     {
         public override bool MustForget(bool hasDerivedState, long nextOffset, long committedOffset) => false;
     }
 
-    private sealed class SkipsReplay : HostFailpoints
+    private sealed class SkipsReplay : HostRules
     {
         public override bool MustApply(long nextOffset, long logEndOffset) => false;
     }
 
-    private sealed class WaitsForNoReplica : InSyncFailpoints
+    private sealed class WaitsForNoReplica : InSyncRules
     {
         public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => false;
     }
 
-    private sealed class NeedsOneInSync : InSyncFailpoints
+    private sealed class NeedsOneInSync : InSyncRules
     {
         public override int EffectiveMinInSync(int configured, int replicaCount) => 1;
     }
 
-    private sealed class AcceptsAnyEpoch : InSyncFailpoints
+    private sealed class AcceptsAnyEpoch : InSyncRules
     {
         public override ErrorCode CheckEpoch(LeaderEpoch asked, LeaderEpoch current) => ErrorCode.None;
     }
 
-    private sealed class WaitsForReplicasOutOfSync : InSyncFailpoints
+    private sealed class WaitsForReplicasOutOfSync : InSyncRules
     {
         public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => !mayBeMember;
     }
 
-    private sealed class ShrinksAtOnce : InSyncFailpoints
+    private sealed class ShrinksAtOnce : InSyncRules
     {
         public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
             pending?.Contains(broker) ?? isCommitted;
     }
 
-    private sealed class JoinsAtOnce : InSyncFailpoints
+    private sealed class JoinsAtOnce : InSyncRules
     {
         public override bool MayJoin(long replicaEndOffset, long highWatermark, long epochStartOffset) => true;
     }
 
-    private sealed class IgnoresEpochs : InSyncFailpoints
+    private sealed class IgnoresEpochs : InSyncRules
     {
         public override OffsetAndEpoch? DivergenceOf(OffsetAndEpoch leaderEnd, OffsetAndEpoch replicaEnd) => null;
     }
 
-    private sealed class NeverTruncates : InSyncFailpoints
+    private sealed class NeverTruncates : InSyncRules
     {
         public override long TruncationOffset(OffsetAndEpoch ownEnd, OffsetAndEpoch diverging) => long.MaxValue;
     }
 
-    private sealed class RepairsNothing : InSyncFailpoints
+    private sealed class RepairsNothing : InSyncRules
     {
         public override bool IsRepaired(long copiedUpTo, long endOffset) => true;
     }
 
-    private sealed class FollowerCommitsAll : InSyncFailpoints
+    private sealed class FollowerCommitsAll : InSyncRules
     {
         public override long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => ownEndOffset;
     }
@@ -169,11 +169,11 @@ internal sealed record ClusterMistake
 {
     public static ClusterMistake None { get; } = new();
 
-    public static ClusterMistake OfFailpoints(InSyncFailpoints failpoints) =>
-        new() { Probe = _ => new NodeProbe { Replication = context => context with { Failpoints = failpoints } } };
+    public static ClusterMistake OfRules(InSyncRules rules) =>
+        new() { Probe = _ => new NodeProbe { Replication = context => context with { Rules = rules } } };
 
-    public static ClusterMistake OfHost(HostFailpoints failpoints) =>
-        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostFailpoints = failpoints } } };
+    public static ClusterMistake OfHost(HostRules rules) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
 
     /// <summary>Returns the probe for a node id.</summary>
     public Func<int, NodeProbe> Probe { get; init; } = _ => new NodeProbe();

@@ -8,7 +8,7 @@ namespace LogCluster.Simulation.Consumers;
 /// <summary>All bugs that can be injected into consumer groups, by name. A test asserts that the simulator catches each.</summary>
 public static class InjectedMemberBugs
 {
-    private static readonly SortedDictionary<string, MemberFailpoints> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, MemberRules> All = new(StringComparer.Ordinal)
     {
         ["assigns-owned-partitions"] = new AssignsOwned(),
         ["takes-silence-for-a-revocation"] = new TrustsSilence(),
@@ -28,49 +28,49 @@ public static class InjectedMemberBugs
     internal static ClusterMistake Find(string? name) =>
         name is null
             ? ClusterMistake.None
-            : new() { Probe = _ => new() { Groups = settings => settings with { MemberFailpoints = All[name] } } };
+            : new() { Probe = _ => new() { Groups = settings => settings with { MemberRules = All[name] } } };
 
-    private sealed class AssignsOwned : MemberFailpoints
+    private sealed class AssignsOwned : MemberRules
     {
         public override bool MayAssign(bool hasOtherOwner) => true;
     }
 
-    private sealed class TrustsSilence : MemberFailpoints
+    private sealed class TrustsSilence : MemberRules
     {
         public override bool HasRevoked(bool? listsThem) => listsThem != true;
     }
 
-    private sealed class AcceptsOldEpochs : MemberFailpoints
+    private sealed class AcceptsOldEpochs : MemberRules
     {
         public override bool HasOwnedSince(int commitEpoch, int? assignmentEpoch) => true;
     }
 
-    private sealed class AcceptsStrangers : MemberFailpoints
+    private sealed class AcceptsStrangers : MemberRules
     {
         public override ErrorCode CommitOfStranger => ErrorCode.None;
     }
 
-    private sealed class ReplacesRunning : MemberFailpoints
+    private sealed class ReplacesRunning : MemberRules
     {
         public override bool HasReleasedInstance(int memberEpoch) => true;
     }
 
-    private sealed class ForgetsLoaded : MemberFailpoints
+    private sealed class ForgetsLoaded : MemberRules
     {
         public override bool WatchesLoadedMembers => false;
     }
 
-    private sealed class NeverRepeats : MemberFailpoints
+    private sealed class NeverRepeats : MemberRules
     {
         public override bool RepeatsAssignment(bool isFullRequest) => false;
     }
 
-    private sealed class IgnoresTimeout(MemberTimeout ignored) : MemberFailpoints
+    private sealed class IgnoresTimeout(MemberTimeout ignored) : MemberRules
     {
         public override bool IsFencedBy(MemberTimeout timeout) => timeout != ignored;
     }
 
-    private sealed class KeepsEpoch(RebalanceCause ignored) : MemberFailpoints
+    private sealed class KeepsEpoch(RebalanceCause ignored) : MemberRules
     {
         public override int NextEpoch(int epoch, RebalanceCause cause) => cause == ignored ? epoch : epoch + 1;
     }

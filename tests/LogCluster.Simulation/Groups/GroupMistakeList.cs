@@ -14,7 +14,7 @@ public static class GroupMistakeList
     private const int OffsetAt = sizeof(short);
 
     private static readonly SortedDictionary<string, GroupMistake> All = new(
-        InjectedGroupBugs.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfFailpoints(mistaken.Failpoints)),
+        InjectedGroupBugs.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)),
         StringComparer.Ordinal
     )
     {
@@ -42,7 +42,7 @@ public static class GroupMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private sealed class SkipsReplay : HostFailpoints
+    private sealed class SkipsReplay : HostRules
     {
         public override bool MustApply(long nextOffset, long logEndOffset) => false;
     }
@@ -80,9 +80,9 @@ internal sealed record GroupMistake
 
     public NodeProbe Probe { get; init; } = new();
 
-    public static GroupMistake OfFailpoints(GroupFailpoints failpoints) =>
-        new() { Probe = new NodeProbe { Groups = settings => settings with { Failpoints = failpoints } } };
+    public static GroupMistake OfRules(GroupRules rules) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
-    public static GroupMistake OfHost(HostFailpoints failpoints) =>
-        new() { Probe = new NodeProbe { Groups = settings => settings with { HostFailpoints = failpoints } } };
+    public static GroupMistake OfHost(HostRules rules) =>
+        new() { Probe = new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
 }

@@ -10,7 +10,7 @@ internal static class InjectedGroupBugs
 {
     private const int SecondsPerMinute = 60;
 
-    public static IReadOnlyList<(string Name, GroupFailpoints Failpoints)> All { get; } =
+    public static IReadOnlyList<(string Name, GroupRules Rules)> All { get; } =
     [
         ("generation-not-checked", new IgnoresGeneration()),
         ("generation-not-raised", new KeepsGeneration()),
@@ -28,72 +28,72 @@ internal static class InjectedGroupBugs
         ("offsets-of-every-topic-go-with-one", new DeletesOffsetsOfAll()),
     ];
 
-    private sealed class IgnoresGeneration : GroupFailpoints
+    private sealed class IgnoresGeneration : GroupRules
     {
         public override bool IsCurrent(int generation, int current) => true;
     }
 
-    private sealed class KeepsGeneration : GroupFailpoints
+    private sealed class KeepsGeneration : GroupRules
     {
         public override int NextGeneration(int current) => Math.Max(1, current);
     }
 
-    private sealed class WaitsForNoMember : GroupFailpoints
+    private sealed class WaitsForNoMember : GroupRules
     {
         public override bool MayStartGeneration(bool haveAllJoined) => true;
     }
 
-    private sealed class KeepsAssignments : GroupFailpoints
+    private sealed class KeepsAssignments : GroupRules
     {
         public override bool MayKeepAssignment => true;
     }
 
-    private sealed class KeepsStaticIds : GroupFailpoints
+    private sealed class KeepsStaticIds : GroupRules
     {
         public override string IdOfReplacement(string oldId, string newId) => oldId;
     }
 
-    private sealed class KeepsSilentMembers : GroupFailpoints
+    private sealed class KeepsSilentMembers : GroupRules
     {
         public override bool MayRemoveSilent(ClassicMember member) => false;
     }
 
-    private sealed class IgnoresLoadedSessions : GroupFailpoints
+    private sealed class IgnoresLoadedSessions : GroupRules
     {
         public override int SessionAfterLoadingMs(ClassicMember member) => int.MaxValue;
     }
 
-    private sealed class AcceptsNonMembers : GroupFailpoints
+    private sealed class AcceptsNonMembers : GroupRules
     {
         public override bool MayCommitAsNonMember(bool isEmpty) => true;
     }
 
-    private sealed class DeletesAnyGroup : GroupFailpoints
+    private sealed class DeletesAnyGroup : GroupRules
     {
         public override bool MayDeleteGroup(bool isEmpty) => true;
     }
 
-    private sealed class DeletesAnyOffset : GroupFailpoints
+    private sealed class DeletesAnyOffset : GroupRules
     {
         public override bool MayDeleteOffset(bool isSubscribed) => true;
     }
 
-    private sealed class ExpiresAnyOffset : GroupFailpoints
+    private sealed class ExpiresAnyOffset : GroupRules
     {
         public override bool MayExpire(bool isSubscribed) => true;
     }
 
-    private sealed class MistakesMinutesForSeconds : GroupFailpoints
+    private sealed class MistakesMinutesForSeconds : GroupRules
     {
         public override long RetentionMs(long configuredMs) => configuredMs / SecondsPerMinute;
     }
 
-    private sealed class NeverExpires : GroupFailpoints
+    private sealed class NeverExpires : GroupRules
     {
         public override bool MayExpire(bool isSubscribed) => false;
     }
 
-    private sealed class DeletesOffsetsOfAll : GroupFailpoints
+    private sealed class DeletesOffsetsOfAll : GroupRules
     {
         public override bool IsDeleted(string topic, Uuid topicId, DeletedTopics deleted) => true;
     }

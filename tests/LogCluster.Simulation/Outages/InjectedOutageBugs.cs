@@ -5,7 +5,7 @@ namespace LogCluster.Simulation.Outages;
 
 /// <summary>The replication rules of one node in <see cref="OutageScenario"/>, with at most one bug.</summary>
 /// <param name="reportsMarks">False for a node that leads without compaction marks, as Kafka does.</param>
-internal sealed class InjectedOutageBugs(string? bug, bool reportsMarks) : InSyncFailpoints
+internal sealed class InjectedOutageBugs(string? bug, bool reportsMarks) : InSyncRules
 {
     private const string IgnoresMark = "ignores-the-compaction-mark";
     private const string IgnoresTime = "ignores-the-time-offline";

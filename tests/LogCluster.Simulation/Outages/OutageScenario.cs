@@ -45,7 +45,7 @@ public sealed class OutageScenario
         var silentCount = world.Random.Next(2) * world.Random.Next(1, 4);
         var mistake = new ClusterMistake
         {
-            Probe = id => new() { Replication = context => context with { Failpoints = new InjectedOutageBugs(bug, id > silentCount) } },
+            Probe = id => new() { Replication = context => context with { Rules = new InjectedOutageBugs(bug, id > silentCount) } },
         };
         (_world, _cluster) = (world, new(world, history, plan, mistake));
         _workload = new(world, history, _cluster.Addresses);

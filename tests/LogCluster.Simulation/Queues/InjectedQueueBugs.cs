@@ -6,7 +6,7 @@ namespace LogCluster.Simulation.Queues;
 /// <summary>All bugs that can be injected into share partitions, by name. A test asserts that the simulator catches each.</summary>
 public static class InjectedQueueBugs
 {
-    private static readonly SortedDictionary<string, QueueFailpoints> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, QueueRules> All = new(StringComparer.Ordinal)
     {
         ["anybody-may-acknowledge"] = new AnybodyMayAcknowledge(),
         ["locks-end-early"] = new LocksEndEarly(),
@@ -27,100 +27,100 @@ public static class InjectedQueueBugs
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static QueueFailpoints Find(string? name) => name is null ? QueueFailpoints.None : All[name];
+    internal static QueueRules Find(string? name) => name is null ? QueueRules.Default : All[name];
 
     // The scenario amqp-limits injects these.
-    internal sealed class ExpiresEarly : QueueFailpoints
+    internal sealed class ExpiresEarly : QueueRules
     {
         public override long TtlMs(long ofRecord, long ofQueue) => Math.Min(ofRecord, ofQueue) / 2;
     }
 
-    internal sealed class IgnoresOwnTtl : QueueFailpoints
+    internal sealed class IgnoresOwnTtl : QueueRules
     {
         public override long TtlMs(long ofRecord, long ofQueue) => ofQueue;
     }
 
-    internal sealed class OneAttemptLess : QueueFailpoints
+    internal sealed class OneAttemptLess : QueueRules
     {
         public override bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit - 1;
     }
 
-    internal sealed class DropsOneMore : QueueFailpoints
+    internal sealed class DropsOneMore : QueueRules
     {
         public override bool IsTooLong((long Count, long Bytes) room) => room.Count <= 0 || room.Bytes < 0;
     }
 
-    internal sealed class IgnoresPriorities : QueueFailpoints
+    internal sealed class IgnoresPriorities : QueueRules
     {
         public override bool OrdersByPriority => false;
     }
 
-    internal sealed class FlagsNothingInherited : QueueFailpoints
+    internal sealed class FlagsNothingInherited : QueueRules
     {
         public override bool FlagsInherited => false;
     }
 
-    internal sealed class IgnoresMarks : QueueFailpoints
+    internal sealed class IgnoresMarks : QueueRules
     {
         public override bool WaitsForDeliveryMarks => false;
     }
 
-    private sealed class AnybodyMayAcknowledge : QueueFailpoints
+    private sealed class AnybodyMayAcknowledge : QueueRules
     {
         public override bool MayAcknowledge(string holder, string member) => true;
     }
 
-    private sealed class LocksEndEarly : QueueFailpoints
+    private sealed class LocksEndEarly : QueueRules
     {
         public override long LockEndMs(long monotonicMs, int lockMs) => monotonicMs + (lockMs / 2);
     }
 
-    private sealed class OneAttemptTooMany : QueueFailpoints
+    private sealed class OneAttemptTooMany : QueueRules
     {
         public override bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount <= limit;
     }
 
-    private sealed class StartPassesOpenRecords : QueueFailpoints
+    private sealed class StartPassesOpenRecords : QueueRules
     {
         public override long StartOffset(long? firstOpen, long endOffset) => endOffset;
     }
 
-    private sealed class DeliveriesNotStored : QueueFailpoints
+    private sealed class DeliveriesNotStored : QueueRules
     {
         public override bool StoresDeliveries => false;
     }
 
-    private sealed class AcceptsNotStored : QueueFailpoints
+    private sealed class AcceptsNotStored : QueueRules
     {
         public override bool Stores(DeliveryState state) => state != DeliveryState.Acknowledged;
     }
 
-    private sealed class ArchivingNotStored : QueueFailpoints
+    private sealed class ArchivingNotStored : QueueRules
     {
         public override bool Stores(DeliveryState state) => state != DeliveryState.Archived;
     }
 
-    private sealed class FailOverUsesAnAttempt : QueueFailpoints
+    private sealed class FailOverUsesAnAttempt : QueueRules
     {
         public override int StoredCountWhileHeld(int deliveryCount) => deliveryCount;
     }
 
-    private sealed class StallUsesAnAttempt : QueueFailpoints
+    private sealed class StallUsesAnAttempt : QueueRules
     {
         public override bool ExcusesLocks => false;
     }
 
-    private sealed class IgnoresTruncation : QueueFailpoints
+    private sealed class IgnoresTruncation : QueueRules
     {
         public override bool FollowsTruncation => false;
     }
 
-    private sealed class KeysOvertake : QueueFailpoints
+    private sealed class KeysOvertake : QueueRules
     {
         public override bool WaitsForEarlierOfKey => false;
     }
 
-    private sealed class NewLeaderDoesNotWait : QueueFailpoints
+    private sealed class NewLeaderDoesNotWait : QueueRules
     {
         public override long WaitAfterLoadingMs(long wholeMs) => 0;
     }

@@ -49,7 +49,7 @@ internal sealed class QuorumMachine
         Node = new RaftNode(
             Key,
             _world.Options,
-            _world.Mistake.Failpoints,
+            _world.Mistake.Rules,
             Disk.Election,
             Disk.Outline(),
             Disk.Voters(),

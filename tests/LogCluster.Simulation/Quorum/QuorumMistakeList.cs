@@ -10,8 +10,8 @@ public static class QuorumMistakeList
     private static readonly SortedDictionary<string, QuorumMistake> All = new(StringComparer.Ordinal)
     {
         ["votes-twice-in-an-epoch"] = new(new VotesTwice()),
-        ["forgets-its-vote"] = new(QuorumFailpoints.None) { ForgetsElectionState = true },
-        ["acknowledges-before-the-flush"] = new(QuorumFailpoints.None) { SkipsFlushes = true },
+        ["forgets-its-vote"] = new(QuorumRules.Default) { ForgetsElectionState = true },
+        ["acknowledges-before-the-flush"] = new(QuorumRules.Default) { SkipsFlushes = true },
         ["votes-for-a-shorter-log"] = new(new VotesForShorterLog()),
         ["commits-an-older-epoch-by-count"] = new(new CommitsOlderEpoch()),
         ["no-truncation-check"] = new(new NoTruncationCheck()),
@@ -32,72 +32,72 @@ public static class QuorumMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private sealed class VotesTwice : QuorumFailpoints
+    private sealed class VotesTwice : QuorumRules
     {
         public override bool IsVoteFree(ElectionState election, ReplicaKey candidate) => election.Leader == NodeId.None;
     }
 
-    private sealed class VotesForShorterLog : QuorumFailpoints
+    private sealed class VotesForShorterLog : QuorumRules
     {
         public override bool IsUpToDate(OffsetAndEpoch candidate, OffsetAndEpoch own) => true;
     }
 
-    private sealed class CommitsOlderEpoch : QuorumFailpoints
+    private sealed class CommitsOlderEpoch : QuorumRules
     {
         public override bool IsOfEpoch(long offset, long epochStartOffset) => true;
     }
 
-    private sealed class NoTruncationCheck : QuorumFailpoints
+    private sealed class NoTruncationCheck : QuorumRules
     {
         public override OffsetAndEpoch? DivergenceOf(OffsetAndEpoch leaderEnd, OffsetAndEpoch replicaEnd) => null;
     }
 
-    private sealed class TruncatesByOffset : QuorumFailpoints
+    private sealed class TruncatesByOffset : QuorumRules
     {
         public override long TruncationOffset(OffsetAndEpoch ownEnd, OffsetAndEpoch diverging) => diverging.Offset;
     }
 
-    private sealed class ElectedByMinority : QuorumFailpoints
+    private sealed class ElectedByMinority : QuorumRules
     {
         public override bool IsElected(CampaignRole campaign) => campaign.GrantedCount >= campaign.Voters.MajorityCount - 1;
     }
 
-    private sealed class CommitsWithMinority : QuorumFailpoints
+    private sealed class CommitsWithMinority : QuorumRules
     {
         public override long MajorityOffset(IReadOnlyList<long> endOffsets, int majorityCount) =>
             base.MajorityOffset(endOffsets, Math.Max(1, majorityCount - 1));
     }
 
-    private sealed class CountsUnflushed : QuorumFailpoints
+    private sealed class CountsUnflushed : QuorumRules
     {
         public override long OwnEndOffset(long flushedOffset, long endOffset) => endOffset;
     }
 
-    private sealed class ChangesVotersAtOnce : QuorumFailpoints
+    private sealed class ChangesVotersAtOnce : QuorumRules
     {
         public override bool MayChangeVoters(long latestVotersOffset, long highWatermark, long epochStartOffset) => true;
     }
 
-    private sealed class WipedDiskVotes : QuorumFailpoints
+    private sealed class WipedDiskVotes : QuorumRules
     {
         public override bool IsAddressee(ReplicaKey addressed, ReplicaKey self) => addressed.Id == self.Id;
     }
 
-    private sealed class ForgetsWhatItLost : QuorumFailpoints
+    private sealed class ForgetsWhatItLost : QuorumRules
     {
         public override OffsetAndEpoch? LostEnd(LogOutline log) => null;
     }
 
-    private sealed class KeepsLeading : QuorumFailpoints
+    private sealed class KeepsLeading : QuorumRules
     {
         public override bool LeadsAfterRestart(ElectionState election, ReplicaKey self) => true;
     }
 }
 
 /// <summary>A bug in every replica of a quorum: wrong rules, or a driver that does not execute all outputs.</summary>
-internal sealed record QuorumMistake(QuorumFailpoints Failpoints)
+internal sealed record QuorumMistake(QuorumRules Rules)
 {
-    public static QuorumMistake None { get; } = new(QuorumFailpoints.None);
+    public static QuorumMistake None { get; } = new(QuorumRules.Default);
 
     /// <summary>A crash loses the vote and the epoch.</summary>
     public bool ForgetsElectionState { get; init; }

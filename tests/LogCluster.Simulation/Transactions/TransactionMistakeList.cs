@@ -17,33 +17,33 @@ public static class TransactionMistakeList
 {
     private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
     {
-        ["epoch-not-checked"] = OfFailpoints(new AcceptsAnyEpoch()),
-        ["next-transaction-begins-while-the-last-one-ends"] = OfFailpoints(new BeginsAtOnce()),
+        ["epoch-not-checked"] = OfRules(new AcceptsAnyEpoch()),
+        ["next-transaction-begins-while-the-last-one-ends"] = OfRules(new BeginsAtOnce()),
         ["complete-before-every-partition-has-its-marker"] = new()
         {
             Probe = _ => new NodeProbe
             {
-                Transactions = settings => settings with { Failpoints = new CompletesWithOneMarker() },
+                Transactions = settings => settings with { Rules = new CompletesWithOneMarker() },
                 Markers = sender => new SendsFirstMarker(sender),
             },
         },
-        ["outcome-of-a-repeated-end-not-compared"] = OfFailpoints(new AcceptsAnyOutcome()),
-        ["markers-with-the-epoch-of-the-records"] = OfFailpoints(new KeepsEpoch()),
-        ["transactions-never-time-out"] = OfFailpoints(new NeverTimesOut()),
-        ["replaced-epoch-not-stored"] = OfFailpoints(new ForgetsReplacedEpoch()),
-        ["last-epoch-exceeded"] = OfFailpoints(new NeverExhausted()),
-        ["next-coordinator-sends-no-markers"] = OfFailpoints(new SendsMarkersOnce()),
-        ["read-committed-reads-open-transactions"] = ClusterMistake.OfFailpoints(new ReadsToHighWatermark()),
+        ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
+        ["markers-with-the-epoch-of-the-records"] = OfRules(new KeepsEpoch()),
+        ["transactions-never-time-out"] = OfRules(new NeverTimesOut()),
+        ["replaced-epoch-not-stored"] = OfRules(new ForgetsReplacedEpoch()),
+        ["last-epoch-exceeded"] = OfRules(new NeverExhausted()),
+        ["next-coordinator-sends-no-markers"] = OfRules(new SendsMarkersOnce()),
+        ["read-committed-reads-open-transactions"] = ClusterMistake.OfRules(new ReadsToHighWatermark()),
         ["offsets-of-an-earlier-generation-accepted"] = OfGroups(new AcceptsAnyGeneration()),
         ["offsets-of-open-transactions-expire"] = OfGroups(new ExpiresPendingOffsets()),
         ["offsets-and-markers-answered-before-the-high-watermark"] = ClusterMistake.OfHost(new RespondsBeforeCommit()),
         ["coordinator-answers-before-the-high-watermark"] = OfSettings(settings =>
             settings with
             {
-                HostFailpoints = new RespondsBeforeCommit(),
+                HostRules = new RespondsBeforeCommit(),
             }
         ),
-        ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostFailpoints = new SkipsReplay() }),
+        ["coordinator-leads-before-it-knows-the-log"] = OfSettings(settings => settings with { HostRules = new SkipsReplay() }),
         ["some-markers-are-never-sent"] = new() { Probe = _ => new NodeProbe { Markers = sender => new SendsSome(sender) } },
         ["late-batches-begin-a-transaction"] = new() { Settings = [("transaction.partition.verification.enable", "false")] },
         ["late-offsets-begin-a-transaction"] = new() { Probe = _ => new NodeProbe { CoordinatorLog = log => new UncheckedLog(log) } },
@@ -65,11 +65,11 @@ public static class TransactionMistakeList
         : All.TryGetValue(name, out var mistake) ? mistake
         : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
 
-    private static ClusterMistake OfFailpoints(TransactionFailpoints failpoints) =>
-        OfSettings(settings => settings with { Failpoints = failpoints });
+    private static ClusterMistake OfRules(TransactionRules rules) =>
+        OfSettings(settings => settings with { Rules = rules });
 
-    private static ClusterMistake OfGroups(GroupFailpoints failpoints) =>
-        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Failpoints = failpoints } } };
+    private static ClusterMistake OfGroups(GroupRules rules) =>
+        new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
     private static ClusterMistake OfSettings(Func<TransactionSettings, TransactionSettings> change) =>
         new() { Probe = _ => new NodeProbe { Transactions = change } };
@@ -94,72 +94,72 @@ public static class TransactionMistakeList
     /// <summary>A log that does not say which parts of transactions it accepts.</summary>
     private sealed class UncheckedLog(IReplicatedLog log) : ForwardingLog(log);
 
-    private sealed class RespondsBeforeCommit : HostFailpoints
+    private sealed class RespondsBeforeCommit : HostRules
     {
         public override long ReplyAfter(long dependsOnOffset) => 0;
     }
 
-    private sealed class SkipsReplay : HostFailpoints
+    private sealed class SkipsReplay : HostRules
     {
         public override bool MustApply(long nextOffset, long logEndOffset) => false;
     }
 
-    private sealed class AcceptsAnyEpoch : TransactionFailpoints
+    private sealed class AcceptsAnyEpoch : TransactionRules
     {
         public override bool IsCurrent(short epoch, short current) => true;
     }
 
-    private sealed class BeginsAtOnce : TransactionFailpoints
+    private sealed class BeginsAtOnce : TransactionRules
     {
         public override bool MayBegin(Transaction last) => true;
     }
 
-    private sealed class CompletesWithOneMarker : TransactionFailpoints
+    private sealed class CompletesWithOneMarker : TransactionRules
     {
         public override bool IsComplete(int unmarkedCount) => true;
     }
 
-    private sealed class AcceptsAnyOutcome : TransactionFailpoints
+    private sealed class AcceptsAnyOutcome : TransactionRules
     {
         public override bool IsSameOutcome(bool isCommit, bool wasCommit) => true;
     }
 
-    private sealed class KeepsEpoch : TransactionFailpoints
+    private sealed class KeepsEpoch : TransactionRules
     {
         public override short EpochAfter(short epoch) => epoch;
     }
 
-    private sealed class NeverTimesOut : TransactionFailpoints
+    private sealed class NeverTimesOut : TransactionRules
     {
         public override bool HasTimedOut(Transaction transaction, long openMs) => false;
     }
 
-    private sealed class NeverExhausted : TransactionFailpoints
+    private sealed class NeverExhausted : TransactionRules
     {
         public override bool IsExhausted(short epoch) => false;
     }
 
-    private sealed class SendsMarkersOnce : TransactionFailpoints
+    private sealed class SendsMarkersOnce : TransactionRules
     {
         public override bool MustSendAgain(Transaction transaction) => false;
     }
 
-    private sealed class ReadsToHighWatermark : InSyncFailpoints
+    private sealed class ReadsToHighWatermark : InSyncRules
     {
         public override long ReadEnd(bool readCommitted, long highWatermark, long lastStableOffset) => highWatermark;
     }
 
-    private sealed class AcceptsAnyGeneration : GroupFailpoints
+    private sealed class AcceptsAnyGeneration : GroupRules
     {
         public override bool IsCurrent(int generation, int current) => true;
     }
 
-    private sealed class ExpiresPendingOffsets : GroupFailpoints
+    private sealed class ExpiresPendingOffsets : GroupRules
     {
         public override bool MayExpireBeside(bool hasPending) => true;
     }
 
-    private sealed class ForgetsReplacedEpoch : TransactionFailpoints
+    private sealed class ForgetsReplacedEpoch : TransactionRules
     {
         public override Transaction Stored(Transaction transaction) => transaction with { ReplacedEpoch = Transaction.NoEpoch };
     }

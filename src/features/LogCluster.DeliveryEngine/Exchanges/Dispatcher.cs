@@ -212,7 +212,7 @@ internal sealed class Dispatcher
             action != ExchangeAction.Replace
             && FindSighting(relay) is { } seen
             && seen.RelayedFrom != relay.RelayedFrom
-            && _exchange.Failpoints.IsDuplicate(Math.Abs(relay.AppendedMs - seen.AppendedMs), Settings.DeduplicationWindowMs)
+            && _exchange.Rules.IsDuplicate(Math.Abs(relay.AppendedMs - seen.AppendedMs), Settings.DeduplicationWindowMs)
         )
         {
             _exchange.Count(ExchangeOutcome.Duplicate);
@@ -289,7 +289,7 @@ internal sealed class Dispatcher
     {
         if (
             FindSighting(message) is { } seen
-            && _exchange.Failpoints.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs)
+            && _exchange.Rules.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs)
         )
         {
             _exchange.Count(ExchangeOutcome.Duplicate);

@@ -81,7 +81,7 @@ internal sealed class Exchange
         var memory = services.Memory.ShareOf(Tenants.UserOf(partition.TopicPartition.Topic));
         _context = new(partition.TopicPartition, store, instructions, memory, services.Time)
         {
-            Failpoints = services.Failpoints,
+            Rules = services.Rules,
             Metrics = services.Metrics,
             Owners = services.Producer.Owners,
         };
@@ -142,7 +142,7 @@ internal sealed class Exchange
         if (hasSpace && !_dispatcher.Reroute())
         {
             _context.MustCommit |= ReadSome();
-            var horizonMs = _context.Failpoints.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
+            var horizonMs = _context.Rules.HorizonMs(wallClockMs, State.Position >= endOffset ? wallClockMs : _readUpToMs);
             FireDue(horizonMs, readCount: State.Position - position);
         }
 
@@ -332,7 +332,7 @@ internal sealed class Exchange
                 }
 
                 _readUpToMs = batch.Header.MaxTimestampMs;
-                if (!batch.Header.IsControl && !(read.IsAborted(batch.Header) && _context.Failpoints.SkipsAborted))
+                if (!batch.Header.IsControl && !(read.IsAborted(batch.Header) && _context.Rules.SkipsAborted))
                 {
                     hasRead = true;
                     if (!TryAcceptAll(batch))

@@ -49,7 +49,7 @@ internal sealed class ExchangeContext(
     /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
     public ExchangeSource? Source { get; } = instructions.Settings.Source;
 
-    public ExchangeFailpoints Failpoints { get; init; } = ExchangeFailpoints.None;
+    public ExchangeRules Rules { get; init; } = ExchangeRules.Default;
 
     public ExchangeMetrics? Metrics { get; init; }
 
@@ -87,7 +87,7 @@ public sealed record ExchangeServices(
     InternalProducer Producer,
     InternalConsumer Consumer,
     MemoryBudget Memory,
-    ExchangeFailpoints Failpoints
+    ExchangeRules Rules
 )
 {
     private static int CacheBytesMax => Knob.Of(32 << 20, min: 1 << 10);

@@ -172,7 +172,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     {
         try
         {
-            var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Failpoints.WaitsForCommit;
+            var isReplicated = partition.HighWatermark.Current > exchange.Store.Address || !services.Rules.WaitsForCommit;
             if (isReplicated)
                 exchange.OnReplicated();
             CleanWithoutReplicas();
@@ -241,7 +241,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         {
             var highWatermark = partition.HighWatermark.Current;
             if (_needed.HighWatermark != highWatermark)
-                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(new()), highWatermark, services.Failpoints));
+                _needed = (highWatermark, ExchangeRetention.FindNeededOffset(NewBlobLog(new()), highWatermark, services.Rules));
             return _needed.Offset;
         });
     }
@@ -250,7 +250,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 
     private Exchange Load()
     {
-        var store = new LogStore(NewBlobLog(_memory), services.Failpoints);
+        var store = new LogStore(NewBlobLog(_memory), services.Rules);
         if (store.IsIncomplete)
             services.Runtime.Failures.Report(
                 FailureDomain.Partition,

@@ -46,9 +46,9 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     }
 
     /// <summary>The first offset that the last commit below the high watermark needs. No later commit needs an earlier one.</summary>
-    public static long FindNeededOffset(BlobLog blobs, long highWatermark, StoreFailpoints failpoints)
+    public static long FindNeededOffset(BlobLog blobs, long highWatermark, StoreRules rules)
     {
-        var committed = new LogStore(blobs, failpoints, highWatermark);
+        var committed = new LogStore(blobs, rules, highWatermark);
         return Math.Min(committed.NeededFromOffset, VersionPrefix.Decode<ExchangeState>(committed.LoadedState)?.Position ?? 0);
     }
 
@@ -57,7 +57,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     {
         var log = partition.Log;
         var retainedFrom = Math.Min(state.Position, FirstRetainedOffset);
-        var deletable = services.Failpoints.DeletableBelow(retainedFrom, store.NeededFromOffset);
+        var deletable = services.Rules.DeletableBelow(retainedFrom, store.NeededFromOffset);
         DeleteBelow(partition, deletable);
         EndPurge();
         // Copying the tables is worth it once more than half of the log is garbage.

@@ -101,7 +101,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public void StartShipping()
     {
-        _shipper ??= new(this, services.Producer, exchange.Failpoints.Shipping, services.Time);
+        _shipper ??= new(this, services.Producer, exchange.Rules.Shipping, services.Time);
         _shipping = _shipper.ShipAllAsync();
         all.Steps.Watch(_shipping);
     }
@@ -305,7 +305,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private Delivery Fit(Delivery delivery)
     {
         var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Entry.Key.High}:{delivery.Message.DueMs}" : null;
-        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Failpoints.Shipping)
+        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping)
             ?? (delivery.Record, WaitReasons.Missing);
         if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
             record = _target?.Compress(record, codec) ?? record;

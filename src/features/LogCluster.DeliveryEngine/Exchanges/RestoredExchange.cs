@@ -15,7 +15,7 @@ public static class RestoredExchange
     /// <param name="onlyTarget">The current name of its only target, which may have been restored under another name; or null.</param>
     public static void Rewind(Partition partition, LeaderEpoch epoch, long stateOffset, string? onlyTarget, ExchangeServices services)
     {
-        var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Failpoints, stateOffset);
+        var store = new LogStore(new(partition, epoch, services.Cache, services.Time), services.Rules, stateOffset);
         var state = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
         state.Outboxes.ForEach(outbox => outbox.InFlight = null);
         if (onlyTarget is not null && state.Outboxes is [var due])

@@ -10,10 +10,10 @@ namespace LogCluster.DeliveryEngine.Queues;
 public sealed class ConsumerHolds
 {
     private readonly DeliveryWindow _window;
-    private readonly QueueFailpoints _failpoints;
+    private readonly QueueRules _rules;
 
-    internal ConsumerHolds(DeliveryWindow window, QueueFailpoints failpoints) =>
-        (_window, _failpoints, Prepared) = (window, failpoints, new(window));
+    internal ConsumerHolds(DeliveryWindow window, QueueRules rules) =>
+        (_window, _rules, Prepared) = (window, rules, new(window));
 
     public PreparedSettlements Prepared { get; }
 
@@ -49,7 +49,7 @@ public sealed class ConsumerHolds
 
     /// <summary>Whether a client may have got the record before.</summary>
     public bool IsRedelivery(OpenRecord record) =>
-        record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _failpoints.FlagsInherited);
+        record.DeliveryCount > 0 || record.WasReturned || (_window.Marks?.IsInherited(record) == true && _rules.FlagsInherited);
 
     /// <summary>Returns the failed deliveries of a record. A former leader's unclaimed delivery counts as failed.</summary>
     public int FailureCountOf(OpenRecord record) =>
@@ -59,7 +59,7 @@ public sealed class ConsumerHolds
     public bool TryReserve(OpenRecord record)
     {
         AttemptCount++;
-        return !_failpoints.WaitsForDeliveryMarks || _window.Marks?.TryReserve(record, _window.MonotonicMs) != false;
+        return !_rules.WaitsForDeliveryMarks || _window.Marks?.TryReserve(record, _window.MonotonicMs) != false;
     }
 
     /// <summary>Hands over the next available record, which the caller has reserved.</summary>

@@ -63,7 +63,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     /// <summary>Ships whenever records have died, until the share partition closes.</summary>
     public async Task RunAsync()
     {
-        var shipper = new Shipper(this, services.Producer, services.Failpoints.Shipping, services.Time);
+        var shipper = new Shipper(this, services.Producer, services.Rules.Shipping, services.Time);
         for (var seen = 0L; await queue.DeadLettersPending.WaitAsync(seen, Timeout.InfiniteTimeSpan) == WaitOutcome.Reached; )
         {
             seen = queue.DeadLettersPending.Version;
@@ -291,7 +291,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     {
         var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
         var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. trail, .. HeadersOf(letter)]);
-        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Failpoints.Shipping)
+        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping)
             ?? (record, null);
     }
 

@@ -51,7 +51,7 @@ public sealed class DeliveryWindow
     /// <summary>How soon the driver must revisit an expired record that it has not reserved for its consumer yet.</summary>
     private const int ReservationRetryMs = 100;
 
-    private readonly QueueFailpoints _failpoints;
+    private readonly QueueRules _rules;
     private readonly IQueueObserver _observer;
     private readonly Backlog _backlog;
 
@@ -76,11 +76,11 @@ public sealed class DeliveryWindow
         ShareState stored,
         long? logEndOffset,
         QueueSettings settings,
-        QueueFailpoints failpoints,
+        QueueRules rules,
         IQueueObserver observer
     )
     {
-        (_failpoints, _observer, Settings) = (failpoints, observer, settings);
+        (_rules, _observer, Settings) = (rules, observer, settings);
         var declared =
             settings.IsDeclared && stored.Notes is { Declared.IsEmpty: false } notes
                 ? VersionPrefix.DecodeRecord<DeclaredNotes>(notes.Declared, out _)
@@ -89,10 +89,10 @@ public sealed class DeliveryWindow
         _backlog =
             settings.Scan.PriorityMax > 0 && logEndOffset is { } end
                 ? new PriorityBacklog(settings.Scan.PriorityMax, declared, (stored.StartOffset, end))
-                : new OffsetBacklog(stored, failpoints);
+                : new OffsetBacklog(stored, rules);
         _available = new(settings.Scan.PriorityMax);
-        Members = new(this, stored, failpoints);
-        Consumers = new(this, failpoints);
+        Members = new(this, stored, rules);
+        Consumers = new(this, rules);
         Cursors = new(this, _backlog);
         Cursors.Restore(declared, logEndOffset);
         Consumers.Prepared.Restore(declared, logEndOffset ?? 0);
@@ -131,7 +131,7 @@ public sealed class DeliveryWindow
     public DeliveryMarks? Marks { get; init; }
 
     /// <summary>All records below this offset are done.</summary>
-    public long StartOffset => _failpoints.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
+    public long StartOffset => _rules.StartOffset(_backlog.FirstOf(_open), _backlog.FirstOffset);
 
     /// <summary>The record to admit next. It may lie beyond the end of the log.</summary>
     public long NextOffset => _backlog.NextOffset;
@@ -296,7 +296,7 @@ public sealed class DeliveryWindow
         _byOffset.Add(record.Offset, _open.AddLast(record));
         _largestBodyBytes = Math.Max(_largestBodyBytes, record.Facts.BodyBytes);
         ContentBytes += record.ResidentBytes;
-        if (record.State != RecordState.Archiving && _failpoints.WaitsForEarlierOfKey)
+        if (record.State != RecordState.Archiving && _rules.WaitsForEarlierOfKey)
             _keys.Append(record);
         if (record.State != RecordState.Blocked)
             return;
@@ -309,7 +309,7 @@ public sealed class DeliveryWindow
         else if (record.Offset < (_backlog as OffsetBacklog)?.RewoundFromOffset)
             Offer(record, afterMs: 0);
         else
-            Offer(record, _failpoints.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
+            Offer(record, _rules.WaitAfterLoadingMs(Settings.BackoffAfter(record.DeliveryCount)));
     }
 
     /// <summary>
@@ -323,7 +323,7 @@ public sealed class DeliveryWindow
     public bool DropSurplus()
     {
         var hasDropped = false;
-        while (Settings.Length is { DropsHead: true } && AdvanceHead() is { } record && _failpoints.IsTooLong(KnownRoom))
+        while (Settings.Length is { DropsHead: true } && AdvanceHead() is { } record && _rules.IsTooLong(KnownRoom))
         {
             // A record that has arrived since the last delivery belongs to the consumer that waits.
             if (Consumers.IsWaiting)
@@ -449,9 +449,9 @@ public sealed class DeliveryWindow
     {
         Move(record, RecordState.Acquired);
         Marks?.OnSeen(record);
-        if (_failpoints.StoresDeliveries)
+        if (_rules.StoresDeliveries)
             _backlog.Record(
-                new(record.Offset, record.Offset, DeliveryState.Available, (short)_failpoints.StoredCountWhileHeld(record.DeliveryCount))
+                new(record.Offset, record.Offset, DeliveryState.Available, (short)_rules.StoredCountWhileHeld(record.DeliveryCount))
             );
     }
 
@@ -549,12 +549,12 @@ public sealed class DeliveryWindow
 
     internal bool IsEarly(OpenRecord record) => _early.Count > 0 && _early.ContainsKey(record.Offset);
 
-    internal bool HasAttemptsLeft(int deliveryCount) => _failpoints.HasAttemptsLeft(deliveryCount, Settings.DeliveryLimit);
+    internal bool HasAttemptsLeft(int deliveryCount) => _rules.HasAttemptsLeft(deliveryCount, Settings.DeliveryLimit);
 
     /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
     private long ExpiryOf(OpenRecord record, long roomSinceMs = long.MaxValue)
     {
-        var ttlMs = _failpoints.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
+        var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
         var startMs = record.Facts.TimestampMs;
         if (SuspendsExpiry || startMs < 0 || ttlMs >= long.MaxValue - ReservationMsMax - startMs)
             return long.MaxValue;

@@ -11,7 +11,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 public sealed class MemberLocks
 {
     private readonly DeliveryWindow _window;
-    private readonly QueueFailpoints _failpoints;
+    private readonly QueueRules _rules;
 
     /// <summary>The acquisitions that still hold a record, in the order in which they end.</summary>
     private readonly List<Acquisition> _locks = [];
@@ -19,11 +19,11 @@ public sealed class MemberLocks
     /// <summary>The members that hold records of the backlog under a former leader's lock. Empty unless keys are ordered.</summary>
     private readonly Dictionary<long, string> _inherited;
 
-    internal MemberLocks(DeliveryWindow window, ShareState stored, QueueFailpoints failpoints)
+    internal MemberLocks(DeliveryWindow window, ShareState stored, QueueRules rules)
     {
         _window = window;
-        _failpoints = failpoints;
-        _inherited = window.Settings.Scan.OrdersByKey && failpoints.StoresDeliveries ? StoredLocks.HoldersOf(stored) : [];
+        _rules = rules;
+        _inherited = window.Settings.Scan.OrdersByKey && rules.StoresDeliveries ? StoredLocks.HoldersOf(stored) : [];
     }
 
     /// <summary>The number of records that members hold.</summary>
@@ -90,7 +90,7 @@ public sealed class MemberLocks
             {
                 var record = _window.Find(offset);
                 var type = acknowledgement.TypeOf(offset);
-                if (record?.Holder is Acquisition holder && _failpoints.MayAcknowledge(holder.MemberId, memberId))
+                if (record?.Holder is Acquisition holder && _rules.MayAcknowledge(holder.MemberId, memberId))
                     acknowledged.Add((record, type));
                 else if (type != AcknowledgeType.Gap)
                     return ErrorCode.InvalidRecordState;
@@ -140,7 +140,7 @@ public sealed class MemberLocks
     {
         var held = _locks.FindLast(known => known.IsInherited && known.MemberId == memberId);
         record.DeliveryCount++;
-        Lock(record, held ?? new(memberId, _window.MonotonicMs + _failpoints.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
+        Lock(record, held ?? new(memberId, _window.MonotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
     }
 
     /// <summary>The caller must give the record another state.</summary>
@@ -192,7 +192,7 @@ public sealed class MemberLocks
         _window.ReportAccepted();
     }
 
-    private Acquisition NewLock(string memberId) => new(memberId, _failpoints.LockEndMs(_window.MonotonicMs, Settings.LockMs));
+    private Acquisition NewLock(string memberId) => new(memberId, _rules.LockEndMs(_window.MonotonicMs, Settings.LockMs));
 
     private void Lock(OpenRecord record, Acquisition acquisition)
     {
@@ -205,7 +205,7 @@ public sealed class MemberLocks
 
     private void Release(Acquisition acquisition)
     {
-        if (acquisition.IsInherited || (acquisition.IsExcused && _failpoints.ExcusesLocks))
+        if (acquisition.IsInherited || (acquisition.IsExcused && _rules.ExcusesLocks))
         {
             Refund(acquisition);
             return;

@@ -11,16 +11,16 @@ internal sealed class OffsetBacklog : Backlog
 {
     private const int RangeBytes = 24;
 
-    private readonly QueueFailpoints _failpoints;
+    private readonly QueueRules _rules;
 
     /// <summary>The states of records from <see cref="NextOffset"/> on, left by a former leader, a rewind or an early settlement.</summary>
     private readonly StateRanges _ahead = new();
     private readonly List<StateRange> _changes = [];
     private long _nextOffset;
 
-    public OffsetBacklog(ShareState stored, QueueFailpoints failpoints)
+    public OffsetBacklog(ShareState stored, QueueRules rules)
     {
-        _failpoints = failpoints;
+        _rules = rules;
         foreach (var range in stored.Ranges)
             _ahead.Merge(range);
         MoveTo(stored.StartOffset);
@@ -105,7 +105,7 @@ internal sealed class OffsetBacklog : Backlog
             && (last.Last + 1, last.State, last.DeliveryCount) == (change.First, change.State, change.DeliveryCount)
         )
             _changes[^1] = last with { Last = change.Last };
-        else if (_failpoints.Stores(change.State))
+        else if (_rules.Stores(change.State))
             _changes.Add(change);
     }
 

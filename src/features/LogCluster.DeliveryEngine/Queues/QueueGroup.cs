@@ -104,7 +104,7 @@ public sealed record QueueServices(
     LeaderRouter Router,
     TopicService Topics,
     MemoryBudget Memory,
-    QueueFailpoints Failpoints
+    QueueRules Rules
 )
 {
     public BatchExcerpts Excerpts { get; } = new(Memory, Runtime.Time);

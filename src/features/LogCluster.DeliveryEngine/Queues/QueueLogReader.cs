@@ -16,7 +16,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>Reads the log of a partition for a share group: to fill its window, and to deliver records. Thread-safe.</summary>
 /// <param name="loaded">Signalled when records that a read has missed have arrived from the bucket.</param>
-public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueFailpoints failpoints, IOffsetWaiter loaded)
+public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules, IOffsetWaiter loaded)
 {
     /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
     private const int InflatedCopyBytesMax = 16 << 20;
@@ -250,7 +250,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
             TtlMs = settings.ReadsTtl ? Math.Min(facts.TtlMs, TtlHeaderOf(record)) : facts.TtlMs,
             BodyBytes = record.Value.Span.Length,
             SizeBytes = record.BodySizeBytes,
-            Priority = (byte)Math.Min(facts.Priority, failpoints.OrdersByPriority ? settings.PriorityMax : 0),
+            Priority = (byte)Math.Min(facts.Priority, rules.OrdersByPriority ? settings.PriorityMax : 0),
             KeyHash = settings.OrdersByKey && record.Key.HasValue ? Crc32C.Compute(record.Key.Span) : null,
         };
     }

@@ -93,7 +93,7 @@ public sealed class SharePartition : IOffsetWaiter
     {
         (Group, Source, _services) = (group, partition, services);
         Key = new(group.Id, new(partition.TopicId, partition.TopicPartition.Partition));
-        Log = new(partition, services.Excerpts, services.Failpoints, loaded: this);
+        Log = new(partition, services.Excerpts, services.Rules, loaded: this);
         _memory = new(services.Memory.ShareOf(group.Settings.Payer));
         _feeder = new(Log, _memory);
         _state = new(this, services);

@@ -47,7 +47,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
                 "it has no state there; if this persists, stop its members and reset its offsets"
             );
         var divergence =
-            error == ErrorCode.None && services.Failpoints.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;
+            error == ErrorCode.None && services.Rules.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;
         if (divergence is { } offset)
             (error, state) = await TruncateAsync(state, offset);
         if (error != ErrorCode.None)
@@ -122,7 +122,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
             state.Notes?.DeliveryMarks is { } stored && stored.Count == priorityCount
                 ? stored.Select(mark => Math.Min(mark, endOffset))
                 : Enumerable.Repeat(isFirst ? 0 : endOffset, priorityCount);
-        var window = new DeliveryWindow(state with { StartOffset = startOffset }, endOffset, settings, services.Failpoints, queue.Group)
+        var window = new DeliveryWindow(state with { StartOffset = startOffset }, endOffset, settings, services.Rules, queue.Group)
         {
             Marks = settings.IsDeclared ? new(marks) : null,
             SuspendsExpiry = queue.Source.Settings.SuspendsExpiry,

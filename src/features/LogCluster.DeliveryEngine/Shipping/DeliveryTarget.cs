@@ -37,7 +37,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
     /// <summary>Adapts a record to the topic: it compresses one that is too large, and gives a dead letter a needed key.</summary>
     /// <param name="spareKey">Unique, so that compaction keeps the record. Null if its key must stay as it is.</param>
     /// <returns>With the reason for a refusal, as the end of a sentence about the topic; null if it takes it.</returns>
-    public (OutgoingRecord Record, WaitReason? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingFailpoints failpoints)
+    public (OutgoingRecord Record, WaitReason? Refusal) Fit(OutgoingRecord record, string? spareKey, ShippingRules rules)
     {
         if (record.Key is null && spareKey is not null && Settings.Validation.RequiresKeys)
             record = record with
@@ -48,7 +48,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
         var refusal = RefusalOf(record);
         if (refusal is not null || record.SizeBytesMax <= BatchBytesMax)
             return (record, refusal);
-        return failpoints.Compresses && FindCodec(record) is { } codec
+        return rules.Compresses && FindCodec(record) is { } codec
             ? (record with { Codec = codec }, null)
             : (record, WaitReasons.TooLarge);
     }

@@ -23,7 +23,7 @@ namespace LogCluster.DeliveryEngine.Shipping;
 /// The promise holds until the target forgets the producer (<c>producer.id.expiration.ms</c>), so a clean stop completes the shipment.
 /// One call at a time.
 /// </summary>
-public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingFailpoints failpoints, TimeProvider time)
+public sealed class Shipper(IShipmentSource source, IInternalProducer producer, ShippingRules rules, TimeProvider time)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -110,7 +110,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
     private void Resume(Sequences sequences)
     {
         _shipment = source.Resume();
-        if (_shipment is not null && !failpoints.RepeatsSequences)
+        if (_shipment is not null && !rules.RepeatsSequences)
             Store(sequences.Number(_shipment));
     }
 
@@ -121,10 +121,10 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
         var areAllRefused = true;
         foreach (var (batch, error) in shipment.Batches.Zip(results))
         {
-            if (failpoints.IsDelivered(error))
+            if (rules.IsDelivered(error))
                 continue;
             source.OnError(batch, error);
-            areAllRefused &= failpoints.GivesBack(error) && !IsClockFault(batch, error);
+            areAllRefused &= rules.GivesBack(error) && !IsClockFault(batch, error);
             unconfirmed.Add(IsOutOfSequence(error) ? sequences.Number(shipment.TopicId, batch) : batch);
         }
 
@@ -205,12 +205,12 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
 }
 
 /// <summary>
-/// Failpoints that inject bugs into a <see cref="Shipper"/>. The defaults are the production behavior; only tests and the simulator
-/// override them, to prove that their checks detect each bug.
+/// The safety rules of a <see cref="Shipper"/>, each a pure function. Production always uses these rules. Tests override one at a time, to
+/// prove that their checks detect the resulting bug.
 /// </summary>
-public class ShippingFailpoints
+public class ShippingRules
 {
-    public static readonly ShippingFailpoints None = new();
+    public static readonly ShippingRules Default = new();
 
     /// <summary>
     /// Whether a new leader repeats a stored shipment as it is. Only the same producer id and sequence let a target recognise records that

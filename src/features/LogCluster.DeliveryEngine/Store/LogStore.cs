@@ -33,7 +33,7 @@ internal sealed class LogStore
     private const long TableBytes = 64;
 
     private readonly BlobLog _blobs;
-    private readonly StoreFailpoints _failpoints;
+    private readonly StoreRules _rules;
     private readonly SortedDictionary<string, SortedTree> _trees = new(StringComparer.Ordinal);
     private readonly List<StoreRoot.Change> _changes = [];
     private readonly SharedEntries _shared;
@@ -49,10 +49,10 @@ internal sealed class LogStore
     private bool _wantsCheckpoint;
 
     /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
-    public LogStore(BlobLog blobs, StoreFailpoints failpoints, long belowOffset = long.MaxValue)
+    public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
     {
         _blobs = blobs;
-        _failpoints = failpoints;
+        _rules = rules;
         _shared = new(blobs);
         Address = blobs.FindLastRoot(belowOffset);
         NeededFromOffset = blobs.StartOffset;
@@ -144,7 +144,7 @@ internal sealed class LogStore
     public SortedTree Tree(string name, bool isHashed = false)
     {
         if (!_trees.TryGetValue(name, out var tree))
-            _trees[name] = tree = new(name, _blobs, _changes, _failpoints);
+            _trees[name] = tree = new(name, _blobs, _changes, _rules);
         tree.IsHashed |= isHashed;
         return tree;
     }
@@ -234,10 +234,10 @@ internal sealed class LogStore
 }
 
 /// <summary>
-/// Failpoints that inject bugs into a log store. The defaults are the production behavior; only tests and the simulator override them, to
-/// prove that their checks detect each bug.
+/// The safety rules of a log store, each a pure function. Production always uses these rules. Tests override one at a time, to prove that
+/// their checks detect the resulting bug.
 /// </summary>
-public abstract class StoreFailpoints
+public abstract class StoreRules
 {
     /// <summary>An older run may still have the deleted entry.</summary>
     public virtual bool MayDropTombstones(bool hasOlderRuns) => !hasOlderRuns;

@@ -15,7 +15,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// without tombstones: it raises the floor of every run. A merge writes one table in each commit, and reads use its inputs until it ends.
 /// </summary>
 /// <param name="changes">The changes of the store since its last commit.</param>
-internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreFailpoints failpoints)
+internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreRules rules)
 {
     /// <summary>Each large value has its own lease.</summary>
     private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
@@ -88,7 +88,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         {
             while (_memtable.Count > 0 && _memtable.Min.Key <= entry.Key)
                 Remove(_memtable.Min);
-            foreach (var run in Runs.Concat(_merges.Select(merge => merge.Output).Where(_ => failpoints.TrimsMerges)))
+            foreach (var run in Runs.Concat(_merges.Select(merge => merge.Output).Where(_ => rules.TrimsMerges)))
                 run.TrimThrough(entry.Key);
         }
         else if (!_memtable.Add(entry))
@@ -104,7 +104,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
     public void Flush()
     {
         Runs.RemoveAll(run => run.IsEmpty && !IsInput(run));
-        _memtable.RemoveWhere(entry => entry.Value is null && failpoints.MayDropTombstones(hasOlderRuns: Runs.Count > 0));
+        _memtable.RemoveWhere(entry => entry.Value is null && rules.MayDropTombstones(hasOlderRuns: Runs.Count > 0));
         if (_memtable.Count > 0)
         {
             RunFor(_memtable.Min.Key).Append(_memtable, IsHashed);
@@ -167,7 +167,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         if (table.Count > 0)
         {
             merge.Output.Append(
-                table.Where(entry => entry.Value is null ? !failpoints.MayDropTombstones(hasOlderRuns: at > 0) : !IsObsolete(entry)),
+                table.Where(entry => entry.Value is null ? !rules.MayDropTombstones(hasOlderRuns: at > 0) : !IsObsolete(entry)),
                 IsHashed
             );
             merge.Next = table[^1].Key.Next();
@@ -192,7 +192,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
             Value = value,
         };
         Apply(change);
-        if (!change.IsTrim || failpoints.LogsTrims)
+        if (!change.IsTrim || rules.LogsTrims)
             changes.Add(change);
     }
 

@@ -273,7 +273,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         if (Target is { IsInMemory: true } target)
             await WriteAllAsync(target);
         else
-            await (_shipper ??= new(this, shipping.Producer, shipping.Failpoints.Shipping, Node.Time)).ShipAllAsync();
+            await (_shipper ??= new(this, shipping.Producer, shipping.Rules.Shipping, Node.Time)).ShipAllAsync();
     }
 
     private async Task WriteAllAsync(AmqpQueue target)

@@ -59,7 +59,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
             },
             null,
             QueueSettings.Of(_declaration),
-            node.Queues.Services.Failpoints,
+            node.Queues.Services.Rules,
             this
         );
         LeaderEpoch = node.NewNumber();

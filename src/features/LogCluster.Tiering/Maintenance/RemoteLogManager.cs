@@ -62,7 +62,7 @@ public sealed class RemoteLogManager(
 
     private long IntervalMs => config.Current.RemoteLogManagerTaskIntervalMs;
 
-    private long AbandonedBeforeMs => MonotonicMs - (services.Failpoints.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
+    private long AbandonedBeforeMs => MonotonicMs - (services.Rules.AbandonedAfterIntervals * Math.Min(IntervalMs, int.MaxValue));
 
     /// <summary>The status of each tiered partition that this node leads.</summary>
     public IEnumerable<RemoteStatus> Led => _logs.Where(log => log.Remote.Replica.IsLeader).Select(log => log.Remote.Status);

@@ -135,7 +135,7 @@ public sealed class RemoteLog : IRemoteLog
             return null;
         return _chain is { } known && ReferenceEquals(known.Segments, segments) && ReferenceEquals(known.History, history)
             ? known
-            : _chain = new(segments, history, _services.Failpoints);
+            : _chain = new(segments, history, _services.Rules);
     }
 
     internal SegmentChain? Chain => _known.Current > 0 ? ChainOf(Replica.Log.LeaderEpochs.Entries) : null;
@@ -205,7 +205,7 @@ public sealed class RemoteLog : IRemoteLog
                     return null;
             }
 
-            if (!_services.Failpoints.SeeksAbortsInLaterSegments)
+            if (!_services.Rules.SeeksAbortsInLaterSegments)
                 return null;
         }
 
@@ -290,7 +290,7 @@ public sealed class RemoteLog : IRemoteLog
         var segments = await _services.Catalog.RefreshAsync(Name.Id);
         var ends = new Dictionary<LeaderEpoch, OffsetAndEpoch>();
         RemoteSegment? lost = null;
-        var candidates = segments.ById.Values.Where(segment => _services.Failpoints.Counts(segment) && segment.EndOffset >= offsetMin);
+        var candidates = segments.ById.Values.Where(segment => _services.Rules.Counts(segment) && segment.EndOffset >= offsetMin);
         foreach (var segment in candidates.OrderBy(segment => prefersLatest ? -segment.EndOffset : segment.EndOffset))
         {
             // Only a segment that the leader's log has to its end shows the state of that log.
@@ -329,7 +329,7 @@ public sealed record TieringServices(
     StoreIdentity Identity,
     SegmentCatalog Catalog,
     DownloadCache Cache,
-    TieringFailpoints Failpoints,
+    TieringRules Rules,
     TimeProvider Time,
     ILogger Logger
 );

@@ -17,13 +17,13 @@ public sealed class SegmentChain
     /// </summary>
     private readonly List<long> _wholeEnds = [];
 
-    public SegmentChain(PartitionSegments segments, IReadOnlyList<EpochStart> history, TieringFailpoints failpoints)
+    public SegmentChain(PartitionSegments segments, IReadOnlyList<EpochStart> history, TieringRules rules)
     {
         (Segments, History) = (segments, history);
         var coveredTo = history.Count > 0 ? history[0].StartOffset : 0;
-        foreach (var segment in segments.ById.Values.Where(failpoints.Counts).OrderBy(segment => segment.StartOffset))
+        foreach (var segment in segments.ById.Values.Where(rules.Counts).OrderBy(segment => segment.StartOffset))
         {
-            var extent = new Extent(segment, Math.Max(segment.StartOffset, coveredTo), failpoints.SharedEndOffset(segment, history));
+            var extent = new Extent(segment, Math.Max(segment.StartOffset, coveredTo), rules.SharedEndOffset(segment, history));
             if (extent.EndOffset == segment.EndOffset)
                 _wholeEnds.Add(segment.EndOffset);
             if (extent.EndOffset <= extent.FromOffset)

@@ -114,9 +114,9 @@ internal sealed class InSyncLeader
         if (followers.Length == 0)
             return logEndOffset;
         if (
-            !_parameters.Failpoints.MayCommit(
+            !_parameters.Rules.MayCommit(
                 InSync.Members.Length,
-                _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount)
+                _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount)
             )
         )
             return -1;
@@ -131,8 +131,8 @@ internal sealed class InSyncLeader
     }
 
     private bool HoldsBack(FollowerProgress follower, long logEndOffset, long monotonicMs) =>
-        _parameters.Failpoints.HoldsBack(
-            _parameters.Failpoints.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
+        _parameters.Rules.HoldsBack(
+            _parameters.Rules.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
             IsAboutToJoin(follower, logEndOffset, monotonicMs)
         );
 
@@ -143,11 +143,11 @@ internal sealed class InSyncLeader
 
     private bool IsEligible(FollowerProgress follower) =>
         !follower.LacksSpace
-        && _parameters.Failpoints.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
+        && _parameters.Rules.IsCurrentBrokerEpoch(follower.BrokerEpoch, _parameters.Brokers.EligibleEpochOf(follower.Broker));
 
     public void RenewLease(FollowerProgress follower, in ReplicaFetch fetch, long monotonicMs)
     {
-        if (_parameters.Failpoints.LeaseStartMs(fetch.SentAfterMs, monotonicMs) is { } startMs)
+        if (_parameters.Rules.LeaseStartMs(fetch.SentAfterMs, monotonicMs) is { } startMs)
             follower.LeaseEndMs = Math.Max(follower.LeaseEndMs, startMs + LeaseMs);
     }
 
@@ -162,7 +162,7 @@ internal sealed class InSyncLeader
     }
 
     private bool IsBelowMin(int minInSyncReplicas) =>
-        InSync.Members.Length < _parameters.Failpoints.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
+        InSync.Members.Length < _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
 
     /// <summary>
     /// Returns false if the ISR has followers but none has fetched recently. True does not prove that this node is still the leader.
@@ -185,11 +185,11 @@ internal sealed class InSyncLeader
         }
 
         var target = follower.RenewCatchUpTarget(logEndOffset, _parameters.ReplicaLagMsMax);
-        var joinOffset = _parameters.Failpoints.JoinOffset(highWatermark, target, IsBelowMin(minInSyncReplicas));
+        var joinOffset = _parameters.Rules.JoinOffset(highWatermark, target, IsBelowMin(minInSyncReplicas));
         var joins =
             !IsRecovering
             && InSync.Pending is null
-            && _parameters.Failpoints.MayJoin(follower.EndOffset, joinOffset, EpochStartOffset)
+            && _parameters.Rules.MayJoin(follower.EndOffset, joinOffset, EpochStartOffset)
             && IsEligible(follower);
         return joins ? Propose(InSync.Members.Append(follower.Broker)) : null;
     }
@@ -257,7 +257,7 @@ internal sealed class InSyncLeader
     public long FindRetainedFromOffset(CompactionMark mark, long monotonicMs) =>
         _followers
             .Where(follower => IsEligible(follower) && monotonicMs - follower.LastFetchMs <= FetchingMs)
-            .Select(follower => _parameters.Failpoints.RetainedFromOffset(follower.EndOffset, mark))
+            .Select(follower => _parameters.Rules.RetainedFromOffset(follower.EndOffset, mark))
             .DefaultIfEmpty(long.MaxValue)
             .Min();
 
@@ -339,12 +339,12 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     public bool IsStuck(long leaderEndOffset, long monotonicMs) => EndOffset < leaderEndOffset && monotonicMs - _lastProgressMs > StuckMs;
 }
 
-/// <summary>A replica's identity, and the broker metadata, failpoints and lag limit that its decisions use.</summary>
+/// <summary>A replica's identity, and the broker metadata, rules and lag limit that its decisions use.</summary>
 internal sealed record ReplicaParameters(
     NodeId Self,
     Uuid TopicId,
     int Partition,
     IReplicaBrokers Brokers,
-    InSyncFailpoints Failpoints,
+    InSyncRules Rules,
     long ReplicaLagMsMax
 );

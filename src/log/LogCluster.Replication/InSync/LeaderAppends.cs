@@ -25,7 +25,7 @@ public sealed class LeaderAppends
     public bool HasEnoughInSync => _partition.Leader is not { } leader || HasEnoughReplicas(leader, leader.InSync.Members.Length);
 
     private bool HasEnoughReplicas(InSyncLeader leader, int inSyncCount) =>
-        inSyncCount >= _context.Failpoints.EffectiveMinInSync(_partition.Settings.MinInSyncReplicas, leader.ReplicaCount);
+        inSyncCount >= _context.Rules.EffectiveMinInSync(_partition.Settings.MinInSyncReplicas, leader.ReplicaCount);
 
     private ErrorCode NoLeader => _partition.IsOffline ? ErrorCode.KafkaStorageError : ErrorCode.NotLeaderOrFollower;
 

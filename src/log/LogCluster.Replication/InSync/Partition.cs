@@ -50,7 +50,7 @@ public sealed class Partition
             topicId,
             log.Partition.Partition,
             context.Brokers,
-            context.Failpoints,
+            context.Rules,
             context.ReplicaLagMsMax
         );
         _core = new PartitionCore(parameters, leadership, HighWatermark.Current);

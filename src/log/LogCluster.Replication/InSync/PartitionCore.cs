@@ -148,7 +148,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
         if (answer.Diverging is { } diverging)
             return new FollowerStep
             {
-                TruncateTo = Math.Min(parameters.Failpoints.TruncationOffset(log.EndOf(diverging.Epoch), diverging), log.EndOffset),
+                TruncateTo = Math.Min(parameters.Rules.TruncationOffset(log.EndOf(diverging.Epoch), diverging), log.EndOffset),
             };
         var batches = WholeBatches(answer.Records, log.EndOffset);
         return new FollowerStep { RestartAt = FirstOffsetAround(batches.Span, log), Batches = batches };
@@ -209,7 +209,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
 
     /// <summary>Advances the follower's high watermark to the leader's, but not beyond the local log end offset.</summary>
     public void OnFollowed(long leaderHighWatermark, long logEndOffset) =>
-        HighWatermark = Math.Max(HighWatermark, parameters.Failpoints.FollowerHighWatermark(leaderHighWatermark, logEndOffset));
+        HighWatermark = Math.Max(HighWatermark, parameters.Rules.FollowerHighWatermark(leaderHighWatermark, logEndOffset));
 
     /// <summary>
     /// Caps the high watermark after a truncation, and returns the number of committed records lost. Only an unclean election, or disks

@@ -42,7 +42,7 @@ public sealed class PartitionReads
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
         var highWatermark = _partition.HighWatermark.Current;
         var lastStableOffset = Log.LastStableOffset(highWatermark);
-        var end = _context.Failpoints.ReadEnd(readCommitted, highWatermark, lastStableOffset);
+        var end = _context.Rules.ReadEnd(readCommitted, highWatermark, lastStableOffset);
         _context.Interleave?.Invoke();
         try
         {
@@ -108,7 +108,7 @@ public sealed class PartitionReads
                 {
                     Slice = read.Slice,
                     HasMore = read.NextOffset < endOffset,
-                    Mark = _context.Failpoints.ReportedMark(MarkOf(read)),
+                    Mark = _context.Rules.ReportedMark(MarkOf(read)),
                 };
             read.Slice?.Dispose();
             return PartitionRead.Failed(ErrorCode.NotLeaderOrFollower);
@@ -141,7 +141,7 @@ public sealed class PartitionReads
     {
         if (
             position.Epoch == LeaderEpoch.None
-            || _context.Failpoints.DivergenceOf(EndOfEpoch(position.Epoch), position) is not { } diverging
+            || _context.Rules.DivergenceOf(EndOfEpoch(position.Epoch), position) is not { } diverging
         )
             return null;
         var isKnown = diverging.Epoch != LeaderEpoch.None && position.Offset >= Log.LogStartOffset;
@@ -257,7 +257,7 @@ public sealed class PartitionReads
 
     /// <summary>The high watermark of a leader that has too few in-sync replicas to advance it; otherwise -1.</summary>
     public long StalledHighWatermark =>
-        _context.Failpoints.IsStalled(_partition.Producing.HasEnoughInSync) ? _partition.HighWatermark.Current : -1;
+        _context.Rules.IsStalled(_partition.Producing.HasEnoughInSync) ? _partition.HighWatermark.Current : -1;
 
     /// <summary>Where an epoch ended in this log (KIP-101); both parts -1 for an epoch that the log does not know.</summary>
     public OffsetAndEpoch EndOfEpoch(LeaderEpoch epoch) => Log.LeaderEpochs.EndOffsetFor(epoch, Log.LogEndOffset);
@@ -276,7 +276,7 @@ public sealed class PartitionReads
             return ErrorCode.UnknownTopicOrPartition;
         if (_partition.IsOffline)
             return ErrorCode.KafkaStorageError;
-        if (_context.Failpoints.CheckEpoch(currentEpoch, leadership.Epoch) is var fault and not ErrorCode.None)
+        if (_context.Rules.CheckEpoch(currentEpoch, leadership.Epoch) is var fault and not ErrorCode.None)
             return fault;
         return alsoFollower || leadership.Leader == _context.Self ? ErrorCode.None : ErrorCode.NotLeaderOrFollower;
     }

@@ -59,7 +59,7 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
         var view = log.View;
         if (view.IsEmpty)
             log.Marks.Adopt(leaderMark);
-        else if (context.Failpoints.MayHaveMissedRemoval(leaderMark, view.LogEndOffset, view.Mark))
+        else if (context.Rules.MayHaveMissedRemoval(leaderMark, view.LogEndOffset, view.Mark))
             return false;
         else if (log.Marks.IsPartialCopy && view.Mark != leaderMark)
             log.Marks.Renew(view.LogEndOffset); // The log is no longer a copy of a single source.
@@ -74,7 +74,7 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
         _caughtUpMs ??= view.LastWrittenMs;
         // The other half of the retention allows for clock skew. A first copy counts only its interruptions, or it might never end.
         var offlineMsMax = Math.Max(log.Config.DeleteRetentionMs / 2, _isFirstCopy ? context.ReplicaLagMsMax : 0);
-        var wasOffline = context.Failpoints.WasOfflineTooLong(context.WallClockMs - _caughtUpMs.Value, offlineMsMax);
+        var wasOffline = context.Rules.WasOfflineTooLong(context.WallClockMs - _caughtUpMs.Value, offlineMsMax);
         if (wasOffline && !view.IsEmpty && HasGap(batches, view.LogEndOffset))
             return false;
         if (_isFirstCopy && !wasOffline)

@@ -53,7 +53,7 @@ public sealed class ReplicaFaults
     }
 
     /// <summary>True when a repair has got all records of the damaged file from another replica.</summary>
-    public bool IsComplete(SegmentRepair repair) => _context.Failpoints.IsRepaired(repair.NextOffset, repair.EndOffset);
+    public bool IsComplete(SegmentRepair repair) => _context.Rules.IsRepaired(repair.NextOffset, repair.EndOffset);
 
     /// <summary>Clears the recorded damage after its file has been repaired.</summary>
     public void OnRepaired(LogDamage damage) => ImmutableInterlocked.Update(ref _damage, known => known.Remove(damage));

@@ -49,7 +49,7 @@ public sealed record ReplicationContext(NodeId Self, TimeProvider Time, IReplica
     /// </summary>
     public Action<Partition>? InterleaveChange { get; init; }
 
-    internal InSyncFailpoints Failpoints { get; init; } = InSyncFailpoints.None;
+    internal InSyncRules Rules { get; init; } = InSyncRules.Default;
 
     /// <summary>The monotonic clock for timeouts, in milliseconds from an arbitrary origin.</summary>
     internal long MonotonicMs => Time.MonotonicMs();

@@ -28,7 +28,7 @@ internal sealed class ElectionProtocol(QuorumState state)
 
     private void Decide(CampaignRole campaign, long monotonicMs)
     {
-        if (state.Failpoints.IsElected(campaign))
+        if (state.Rules.IsElected(campaign))
         {
             if (campaign.IsPreVote)
             {
@@ -61,7 +61,7 @@ internal sealed class ElectionProtocol(QuorumState state)
 
     public void OnVoteRequest(RaftVoteRequest request, long monotonicMs)
     {
-        if (!state.Failpoints.IsAddressee(request.To, state.Self))
+        if (!state.Rules.IsAddressee(request.To, state.Self))
         {
             Answer(request, ErrorCode.InvalidVoterKey, isGranted: false);
             return;
@@ -76,8 +76,8 @@ internal sealed class ElectionProtocol(QuorumState state)
         if (request.Epoch > state.Epoch)
             state.BecomeUnattached(request.Epoch, monotonicMs);
         var granted =
-            state.Failpoints.IsUpToDate(request.End, state.Failpoints.LostEnd(state.Log) ?? state.Log.End)
-            && (request.IsPreVote ? WouldGrantVote() : state.Failpoints.IsVoteFree(state.Election, request.From));
+            state.Rules.IsUpToDate(request.End, state.Rules.LostEnd(state.Log) ?? state.Log.End)
+            && (request.IsPreVote ? WouldGrantVote() : state.Rules.IsVoteFree(state.Election, request.From));
         if (granted && !request.IsPreVote)
             GrantVote(request.From, monotonicMs);
         Answer(request, ErrorCode.None, granted);
@@ -140,7 +140,7 @@ internal sealed class ElectionProtocol(QuorumState state)
     public void OnBeginEpoch(BeginEpochRequest request, long monotonicMs)
     {
         var error =
-            !state.Failpoints.IsAddressee(request.To, state.Self) ? ErrorCode.InvalidVoterKey
+            !state.Rules.IsAddressee(request.To, state.Self) ? ErrorCode.InvalidVoterKey
             : request.Epoch < state.Epoch ? ErrorCode.FencedLeaderEpoch
             : request.Epoch == state.Epoch && state.Election.Leader != NodeId.None && state.Election.Leader != request.From.Id
                 ? ErrorCode.InvalidRequest

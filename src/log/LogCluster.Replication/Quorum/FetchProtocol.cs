@@ -26,7 +26,7 @@ internal sealed class FetchProtocol(QuorumState state)
         // Brokers that only consume the log have no replica id.
         var progress = request.From.Id == NodeId.None ? null : leader.GetOrAdd(request.From);
         progress?.OnContact(monotonicMs);
-        var divergence = state.Failpoints.DivergenceOf(state.Log.EndOf(request.End.Epoch), request.End);
+        var divergence = state.Rules.DivergenceOf(state.Log.EndOf(request.End.Epoch), request.End);
         if (request.End.Offset < state.Log.Start.Offset || (divergence == state.Log.Start && state.Log.Start.Offset > 0))
         {
             // The log no longer contains the place where the two logs diverge.
@@ -58,7 +58,7 @@ internal sealed class FetchProtocol(QuorumState state)
     /// high watermark may be behind that of the previous leader.
     /// </summary>
     private long ServedHighWatermark(LeaderRole leader) =>
-        state.Failpoints.IsOfEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;
+        state.Rules.IsOfEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;
 
     private RaftFetchResponse ResponseTo(RaftFetchRequest request, ErrorCode error) =>
         new(state.Self, request.From, request.RequestId, error, state.Epoch, state.KnownLeader);
@@ -85,15 +85,15 @@ internal sealed class FetchProtocol(QuorumState state)
     {
         var voters = state.Voters;
         var ends = voters.Keys.Select(voter => EndOffsetOf(leader, voter)).ToList();
-        var offset = state.Failpoints.MajorityOffset(ends, voters.MajorityCount);
-        if (state.Failpoints.IsOfEpoch(offset, leader.EpochStartOffset))
+        var offset = state.Rules.MajorityOffset(ends, voters.MajorityCount);
+        if (state.Rules.IsOfEpoch(offset, leader.EpochStartOffset))
             state.AdvanceHighWatermark(offset);
     }
 
     private long EndOffsetOf(LeaderRole leader, ReplicaKey voter)
     {
         if (voter.Matches(state.Self))
-            return state.Failpoints.OwnEndOffset(state.FlushedOffset, state.Log.EndOffset);
+            return state.Rules.OwnEndOffset(state.FlushedOffset, state.Log.EndOffset);
         // Only the log on the disk that the voter votes with counts, not one on another disk of the same node.
         return leader.FindVoter(voter)?.EndOffset ?? -1;
     }
@@ -188,7 +188,7 @@ internal sealed class FetchProtocol(QuorumState state)
         if (response.Diverging is { } diverging)
         {
             // The rest may still diverge from the leader's log; the next fetch will show. So the high watermark stays as it is.
-            Truncate(state.Failpoints.TruncationOffset(state.Log.EndOf(diverging.Epoch), diverging));
+            Truncate(state.Rules.TruncationOffset(state.Log.EndOf(diverging.Epoch), diverging));
             return true;
         }
 

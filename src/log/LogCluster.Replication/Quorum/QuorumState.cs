@@ -23,7 +23,7 @@ namespace LogCluster.Replication.Quorum;
 internal sealed class QuorumState(
     ReplicaKey self,
     RaftOptions options,
-    QuorumFailpoints failpoints,
+    QuorumRules rules,
     LogOutline log,
     VoterHistory voters,
     ElectionState election,
@@ -39,7 +39,7 @@ internal sealed class QuorumState(
 
     public RaftOptions Options { get; } = options;
 
-    public QuorumFailpoints Failpoints { get; } = failpoints;
+    public QuorumRules Rules { get; } = rules;
 
     public LogOutline Log { get; } = log;
 
@@ -54,7 +54,7 @@ internal sealed class QuorumState(
     /// to be committed, because it may have the only complete log. Its own vote then does not count (Ongaro's dissertation, 4.2.2).
     /// </summary>
     public bool MayCampaign =>
-        Failpoints.LostEnd(Log) is null
+        Rules.LostEnd(Log) is null
         && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
 
     public ElectionState Election { get; private set; } = election;

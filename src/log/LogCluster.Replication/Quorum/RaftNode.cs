@@ -22,12 +22,12 @@ public sealed class RaftNode
     /// <param name="log">The log as it is on disk; from now on only outputs of this node change it.</param>
     /// <param name="voters">The voter sets in that log.</param>
     public RaftNode(ReplicaKey self, RaftOptions options, ElectionState election, LogOutline log, VoterHistory voters, Random random)
-        : this(self, options, QuorumFailpoints.None, election, log, voters, random) { }
+        : this(self, options, QuorumRules.Default, election, log, voters, random) { }
 
     internal RaftNode(
         ReplicaKey self,
         RaftOptions options,
-        QuorumFailpoints failpoints,
+        QuorumRules rules,
         ElectionState election,
         LogOutline log,
         VoterHistory voters,
@@ -37,7 +37,7 @@ public sealed class RaftNode
         // If the election state was lost, the log may know a later epoch.
         if (log.LastEpoch > election.Epoch)
             election = new ElectionState(NodeId.None, log.LastEpoch, NodeId.None, Uuid.Zero);
-        _state = new QuorumState(self, options, failpoints, log, voters, election, random);
+        _state = new QuorumState(self, options, rules, log, voters, election, random);
         _elections = new ElectionProtocol(_state);
         _fetches = new FetchProtocol(_state);
         _changes = new VoterChanges(_state);
@@ -90,7 +90,7 @@ public sealed class RaftNode
         if (committedOffset > 0)
             _state.AdvanceHighWatermark(committedOffset);
         var leader = _state.Election.Leader;
-        if (leader == Self.Id && _state.Failpoints.LeadsAfterRestart(_state.Election, Self))
+        if (leader == Self.Id && _state.Rules.LeadsAfterRestart(_state.Election, Self))
             _state.ResumeLeading(monotonicMs);
         else if (leader == Self.Id)
             _state.BecomeResigned([], monotonicMs);

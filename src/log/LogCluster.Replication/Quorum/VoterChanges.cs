@@ -99,7 +99,7 @@ internal sealed class VoterChanges(QuorumState state)
     {
         if (state.Role is not LeaderRole leader)
             return ErrorCode.NotLeaderOrFollower;
-        return state.Failpoints.MayChangeVoters(state.VoterHistory.LatestOffset, state.HighWatermark, leader.EpochStartOffset)
+        return state.Rules.MayChangeVoters(state.VoterHistory.LatestOffset, state.HighWatermark, leader.EpochStartOffset)
             ? ErrorCode.None
             : ErrorCode.RequestTimedOut;
     }

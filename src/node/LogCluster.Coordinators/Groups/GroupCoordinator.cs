@@ -60,7 +60,7 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
             FailureReport = reason => context.OnFailure(log.TopicPartition.Partition, reason),
             SkipsDamage = true,
             BaseSequence = BaseSequence,
-            Failpoints = settings.HostFailpoints,
+            Rules = settings.HostRules,
         };
 
     public void Lead(int partition, IReplicatedLog log) => _shards.Lead(partition, log);

@@ -31,7 +31,7 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
     /// <summary>The cluster's metadata, which stays the same for the whole command.</summary>
     public MetadataImage Image { get; } = shard.Context.Image;
 
-    public GroupFailpoints Failpoints => Settings.Failpoints;
+    public GroupRules Rules => Settings.Rules;
 
     /// <summary>
     /// The client that sent the command. Null for timers, and for commands that are neither audited nor recorded in the offset history.

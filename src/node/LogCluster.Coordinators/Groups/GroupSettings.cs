@@ -32,12 +32,12 @@ public sealed record GroupSettings
     /// <summary>How long a response waits for its records to be committed.</summary>
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    internal GroupFailpoints Failpoints { get; init; } = GroupFailpoints.None;
+    internal GroupRules Rules { get; init; } = GroupRules.Default;
 
-    internal MemberFailpoints MemberFailpoints { get; init; } = MemberFailpoints.None;
+    internal MemberRules MemberRules { get; init; } = MemberRules.Default;
 
-    /// <summary>The failpoints for the state machine hosts that run the shards.</summary>
-    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.None;
+    /// <summary>The rules for the state machine hosts that run the shards.</summary>
+    internal HostRules HostRules { get; init; } = HostRules.Default;
 
     public static GroupSettings From(NodeConfig config) =>
         new()

@@ -14,7 +14,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     /// Decides what the request does to the transaction. Without an error, <c>MustWrite</c> is false for a request whose outcome is decided
     /// already.
     /// </summary>
-    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionFailpoints failpoints)
+    public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionRules rules)
     {
         // The producer has begun its next transaction, before each partition has the marker of the last one.
         if (HasOwnEpoch && current.IsEnding && current.NextProducer == (Producer.ProducerId, Producer.ProducerEpoch))
@@ -22,13 +22,13 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
         var isRetry = HasOwnEpoch && IsRetry(current, Producer);
         if (current.ProducerId != Producer.ProducerId && !isRetry)
             return (ErrorCode.InvalidProducerIdMapping, false);
-        if (!isRetry && !failpoints.IsCurrent(Producer.ProducerEpoch, current.ProducerEpoch))
+        if (!isRetry && !rules.IsCurrent(Producer.ProducerEpoch, current.ProducerEpoch))
             return (ErrorCode.ProducerFenced, false);
         if (current.State == TransactionState.Ongoing)
             return (ErrorCode.None, true);
         if (HasOwnEpoch && !isRetry)
             return IsCommit ? (ErrorCode.InvalidTxnState, false) : (ErrorCode.None, true);
-        if (current.State != TransactionState.Empty && failpoints.IsSameOutcome(IsCommit, current.IsCommitting))
+        if (current.State != TransactionState.Empty && rules.IsSameOutcome(IsCommit, current.IsCommitting))
             return (ErrorCode.None, false);
         // This commit is no retry: the coordinator has aborted its transaction. Streams recovers only from being fenced (KAFKA-20785).
         return (isRetry && IsCommit ? ErrorCode.ProducerFenced : ErrorCode.InvalidTxnState, false);
@@ -57,15 +57,15 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
     /// <summary>
     /// Returns the transaction in its PrepareCommit or PrepareAbort state, or already completed if no partition requires a marker.
     /// </summary>
-    public Transaction Next(Transaction current, TransactionFailpoints failpoints, long wallClockMs)
+    public Transaction Next(Transaction current, TransactionRules rules, long wallClockMs)
     {
-        Invariant.Check(!HasOwnEpoch || !failpoints.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
+        Invariant.Check(!HasOwnEpoch || !rules.IsExhausted(current.ProducerEpoch) || FreshProducerId is not null);
         var isOngoing = current.State == TransactionState.Ongoing;
         var next = current.To(IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, wallClockMs) with
         {
-            ProducerEpoch = HasOwnEpoch ? failpoints.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
+            ProducerEpoch = HasOwnEpoch ? rules.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
             NextProducerId =
-                HasOwnEpoch && failpoints.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
+                HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
             StartedMs = isOngoing ? current.StartedMs : wallClockMs,
             ClientVersion = HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
         };

@@ -55,7 +55,7 @@ public sealed class TransactionCoordinator : ICoordinator
         {
             FailureReport = reason => _context.OnFailure(shard, reason),
             SkipsDamage = true,
-            Failpoints = _settings.HostFailpoints,
+            Rules = _settings.HostRules,
         };
     }
 

@@ -26,10 +26,10 @@ public sealed record TransactionSettings
     /// <summary>The epoch of the first producer of a transactional id. The simulator begins near the last one.</summary>
     internal short FirstEpoch { get; init; }
 
-    internal TransactionFailpoints Failpoints { get; init; } = TransactionFailpoints.None;
+    internal TransactionRules Rules { get; init; } = TransactionRules.Default;
 
-    /// <summary>The failpoints for the state machine hosts that run the shards.</summary>
-    internal HostFailpoints HostFailpoints { get; init; } = HostFailpoints.None;
+    /// <summary>The rules for the state machine hosts that run the shards.</summary>
+    internal HostRules HostRules { get; init; } = HostRules.Default;
 
     public static TransactionSettings From(NodeConfig config) =>
         new()

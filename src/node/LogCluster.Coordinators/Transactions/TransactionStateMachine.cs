@@ -36,7 +36,7 @@ internal sealed class TransactionStateMachine(
 
     public bool HasDerivedState => true;
 
-    private TransactionFailpoints Failpoints => settings.Failpoints;
+    private TransactionRules Rules => settings.Rules;
 
     private HostTimers Timers => _timers ?? throw new InvariantViolationException("Only a leader runs commands.");
 
@@ -74,7 +74,7 @@ internal sealed class TransactionStateMachine(
         _timers = timers;
         timers.Schedule(settings.TimeoutCheckIntervalMs, AbortTimedOut);
         timers.Schedule(settings.ExpiryCheckIntervalMs, RemoveExpired);
-        var ending = Table.All.Where(entry => Failpoints.MustSendAgain(entry.Transaction)).Select(entry => entry.Transaction.Id).ToList();
+        var ending = Table.All.Where(entry => Rules.MustSendAgain(entry.Transaction)).Select(entry => entry.Transaction.Id).ToList();
         return new Decision<NoReply>([], default) { Committed = () => ending.ForEach(SendMarkers) };
     }
 
@@ -101,12 +101,12 @@ internal sealed class TransactionStateMachine(
         var current = entry.Transaction;
         if (ProducerInits.Check(current, init) is var error and not ErrorCode.None)
             return Reply(entry, ProducerGrant.Rejected(error));
-        if (!Failpoints.MayBegin(current))
+        if (!Rules.MayBegin(current))
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
         // The client retries after the abort.
         if (current.State == TransactionState.Ongoing)
             return Write(Fence(entry), _ => ProducerGrant.Rejected(ErrorCode.ConcurrentTransactions));
-        var isExhausted = Failpoints.IsExhausted(current.ProducerEpoch);
+        var isExhausted = Rules.IsExhausted(current.ProducerEpoch);
         if (ProducerInits.IsRetry(current, init) && current.ProducerEpoch <= Transaction.EpochMax)
             return Write(ProducerInits.Same(current, init.TimeoutMs, WallClockMs), ProducerGrant.OfNext);
         if (isExhausted && init.FreshProducerId is null)
@@ -147,7 +147,7 @@ internal sealed class TransactionStateMachine(
         if (CheckProducer(entry, producer) is var error and not ErrorCode.None)
             return Reply(entry, error);
         var current = entry!.Transaction;
-        if (!Failpoints.MayBegin(current))
+        if (!Rules.MayBegin(current))
             return Reply(entry, ErrorCode.ConcurrentTransactions);
         var isOngoing = current.State == TransactionState.Ongoing;
         if (isOngoing && partitions.All(current.Partitions.Contains))
@@ -186,7 +186,7 @@ internal sealed class TransactionStateMachine(
             return ErrorCode.ConcurrentTransactions;
         if (entry is null || entry.Transaction.ProducerId != producer.ProducerId)
             return ErrorCode.InvalidProducerIdMapping;
-        return Failpoints.IsCurrent(producer.ProducerEpoch, entry.Transaction.ProducerEpoch) ? ErrorCode.None : ErrorCode.ProducerFenced;
+        return Rules.IsCurrent(producer.ProducerEpoch, entry.Transaction.ProducerEpoch) ? ErrorCode.None : ErrorCode.ProducerFenced;
     }
 
     /// <summary>Commits or aborts the transaction (EndTxn). The outcome is decided with this record; its markers follow.</summary>
@@ -196,14 +196,14 @@ internal sealed class TransactionStateMachine(
         if (entry is null)
             return Reply(entry, ProducerGrant.Rejected(ErrorCode.InvalidProducerIdMapping));
         var current = entry.Transaction;
-        var step = end.Decide(current, Failpoints);
+        var step = end.Decide(current, Rules);
         if (step.Error != ErrorCode.None)
             return Reply(entry, ProducerGrant.Rejected(step.Error));
         if (!step.MustWrite)
             return Reply(entry, ProducerGrant.OfNext(current));
-        if (end.HasOwnEpoch && Failpoints.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
+        if (end.HasOwnEpoch && Rules.IsExhausted(current.ProducerEpoch) && end.FreshProducerId is null)
             return Reply(entry, ProducerGrant.NeedsProducerId);
-        var next = end.Next(current, Failpoints, WallClockMs);
+        var next = end.Next(current, Rules, WallClockMs);
         return Write(end.HasOwnEpoch ? next with { ReplacedEpoch = current.ProducerEpoch } : next, ProducerGrant.OfNext);
     }
 
@@ -218,7 +218,7 @@ internal sealed class TransactionStateMachine(
             return Reply(entry, ErrorCode.None);
         Invariant.Check(pending.IsCommit == ending.IsCommitting);
         entry.Unmarked.ExceptWith(partitions);
-        if (!Failpoints.IsComplete(entry.Unmarked.Count))
+        if (!Rules.IsComplete(entry.Unmarked.Count))
             return Reply(entry, ErrorCode.None);
         return Write(ending.Completed(WallClockMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
     }
@@ -266,7 +266,7 @@ internal sealed class TransactionStateMachine(
     {
         var (due, hasMore) = SelectForTurn(entry =>
             entry.Transaction.State == TransactionState.Ongoing
-            && Failpoints.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(WallClockMs, Timers.ElapsedMs))
+            && Rules.HasTimedOut(entry.Transaction, entry.MeasureOpenMs(WallClockMs, Timers.ElapsedMs))
         );
         Timers.Schedule(hasMore ? 1 : settings.TimeoutCheckIntervalMs, AbortTimedOut);
         var aborted = due.ConvertAll(Fence);
@@ -311,7 +311,7 @@ internal sealed class TransactionStateMachine(
         Invariant.Check(ongoing.State == TransactionState.Ongoing);
         return ongoing.To(TransactionState.PrepareAbort, WallClockMs) with
         {
-            ProducerEpoch = Failpoints.EpochAfter(ongoing.ProducerEpoch),
+            ProducerEpoch = Rules.EpochAfter(ongoing.ProducerEpoch),
             ReplacedEpoch = ongoing.ProducerEpoch,
             ClientVersion = context.TransactionVersion,
         };
@@ -343,7 +343,7 @@ internal sealed class TransactionStateMachine(
     /// </summary>
     private StateRecord RecordOf(Transaction transaction) =>
         TransactionRecords.Of(
-            Failpoints.Stored(transaction),
+            Rules.Stored(transaction),
             hasTags: context.TransactionVersion > 0
                 || (transaction.ClientVersion >= Transaction.OwnEpochVersion && transaction.State != TransactionState.Empty)
         );

@@ -57,7 +57,7 @@ public sealed partial class MetadataQuorum : IDisposable
         PartitionLog log,
         MetaProperties meta,
         MetadataCache cache,
-        HostFailpoints failpoints
+        HostRules rules
     )
     {
         (_runtime, _settings, _cache, _clusterId) = (runtime, settings, cache, meta.ClusterId);
@@ -114,7 +114,7 @@ public sealed partial class MetadataQuorum : IDisposable
             runtime.Time
         )
         {
-            Failpoints = failpoints,
+            Rules = rules,
             FailureReport = OnControllerFailure,
         };
         LocalController = new LocalController(
@@ -148,19 +148,19 @@ public sealed partial class MetadataQuorum : IDisposable
     /// Opens the metadata log. On failure, throws <see cref="IOException"/> or <see cref="InvalidDataException"/> with a message for the
     /// operator.
     /// </summary>
-    /// <param name="failpoints">The failpoints for the local controller's state machine host.</param>
+    /// <param name="rules">The rules for the local controller's state machine host.</param>
     public static MetadataQuorum Open(
         NodeRuntime runtime,
         NodeSettings settings,
         NodeConfig config,
         LogDirectorySet directories,
         MetadataCache cache,
-        HostFailpoints failpoints
+        HostRules rules
     )
     {
         var directory = directories.Metadata;
         var log = directory.OpenMetadataLog(MetadataLogSettings.Log(config), runtime.WallClockMs, settings.MakesItsOwnCluster);
-        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, failpoints);
+        var quorum = new MetadataQuorum(runtime, settings, config, log, directory.Meta!, cache, rules);
         if (settings.MakesItsOwnCluster && quorum.Raft.LogEndOffset == 0 && directories.Logs.FirstOrDefault() is { } orphan)
         {
             quorum.Dispose();

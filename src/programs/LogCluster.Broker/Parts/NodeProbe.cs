@@ -30,32 +30,32 @@ internal sealed record NodeProbe
     /// <summary>Replaces the metadata image that the partitions receive.</summary>
     public Func<MetadataImage, MetadataImage> Seen { get; init; } = image => image;
 
-    /// <summary>Replaces the partitions' replication context, including its failpoints.</summary>
+    /// <summary>Replaces the partitions' replication context, including its safety rules.</summary>
     public Func<ReplicationContext, ReplicationContext> Replication { get; init; } = context => context;
 
     /// <summary>Replaces the metadata image that the coordinators and other node components receive.</summary>
     public Func<MetadataImage, MetadataImage> Coordinated { get; init; } = image => image;
 
-    /// <summary>Replaces the group coordinator's settings, including its failpoints.</summary>
+    /// <summary>Replaces the group coordinator's settings, including its safety rules.</summary>
     public Func<GroupSettings, GroupSettings> Groups { get; init; } = settings => settings;
 
-    /// <summary>Replaces the transaction coordinator's settings, including its failpoints.</summary>
+    /// <summary>Replaces the transaction coordinator's settings, including its safety rules.</summary>
     public Func<TransactionSettings, TransactionSettings> Transactions { get; init; } = settings => settings;
 
     /// <summary>Replaces the sender of transaction markers.</summary>
     public Func<IMarkerSender, IMarkerSender> Markers { get; init; } = sender => sender;
 
     /// <summary>Injects bugs into the controller's state machine host.</summary>
-    public HostFailpoints ControllerHost { get; init; } = HostFailpoints.None;
+    public HostRules ControllerHost { get; init; } = HostRules.Default;
 
     /// <summary>Replaces the log that a group, transaction or share coordinator writes to.</summary>
     public Func<IReplicatedLog, IReplicatedLog> CoordinatorLog { get; init; } = log => log;
 
     /// <summary>Injects bugs into share partitions.</summary>
-    public QueueFailpoints Queues { get; init; } = QueueFailpoints.None;
+    public QueueRules Queues { get; init; } = QueueRules.Default;
 
     /// <summary>Injects bugs into exchanges.</summary>
-    public ExchangeFailpoints Exchanges { get; init; } = ExchangeFailpoints.None;
+    public ExchangeRules Exchanges { get; init; } = ExchangeRules.Default;
 
     /// <summary>Injects bugs into the gateway.</summary>
     public GatewayFailpoints Gateway { get; init; } = GatewayFailpoints.None;
@@ -67,7 +67,7 @@ internal sealed record NodeProbe
     public RegistryFailpoints Registry { get; init; } = RegistryFailpoints.None;
 
     /// <summary>Injects bugs into tiered storage.</summary>
-    public TieringFailpoints Tiering { get; init; } = TieringFailpoints.None;
+    public TieringRules Tiering { get; init; } = TieringRules.Default;
 
     /// <summary>Injects bugs into the node layer.</summary>
     public NodeFailpoints Node { get; init; } = NodeFailpoints.None;

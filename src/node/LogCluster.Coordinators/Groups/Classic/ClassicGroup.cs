@@ -255,13 +255,13 @@ internal sealed class ClassicGroup(string id) : Group(id)
 
     public override ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings)
     {
-        if (commit.Epoch < 0 && settings.Failpoints.MayCommitAsNonMember(IsEmpty))
+        if (commit.Epoch < 0 && settings.Rules.MayCommitAsNonMember(IsEmpty))
             return ErrorCode.None;
         if (commit.IsAnonymous)
             return commit.IsTransactional ? ErrorCode.None : ErrorCode.UnknownMemberId;
         if (Validate(commit.MemberId, commit.InstanceId) is var error and not ErrorCode.None)
             return error;
-        if (!settings.Failpoints.IsCurrent(commit.Epoch, Generation))
+        if (!settings.Rules.IsCurrent(commit.Epoch, Generation))
             return ErrorCode.IllegalGeneration;
         // The member knows its generation but has no assignment yet, so it may not own these partitions any more.
         return !commit.IsTransactional && State == ClassicGroupState.CompletingRebalance ? ErrorCode.RebalanceInProgress : ErrorCode.None;

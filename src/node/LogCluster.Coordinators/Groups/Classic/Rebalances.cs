@@ -37,7 +37,7 @@ internal static class Rebalances
             var delayMs = decision.Settings.InitialRebalanceDelayMs;
             WaitInitially(group, delayMs, Math.Max(group.RebalanceTimeoutMs - delayMs, 0), decision);
         }
-        else if (decision.Failpoints.MayStartGeneration(group.HaveAllJoined))
+        else if (decision.Rules.MayStartGeneration(group.HaveAllJoined))
         {
             CompleteJoin(group, decision);
         }
@@ -73,7 +73,7 @@ internal static class Rebalances
         if (
             group.State == ClassicGroupState.PreparingRebalance
             && group.PreviousState != ClassicGroupState.Empty
-            && decision.Failpoints.MayStartGeneration(group.HaveAllJoined)
+            && decision.Rules.MayStartGeneration(group.HaveAllJoined)
         )
             CompleteJoin(group, decision);
     }
@@ -147,7 +147,7 @@ internal static class Rebalances
 
     private static void BecomeEmpty(ClassicGroup group, GroupDecisionBuilder decision)
     {
-        group.Generation = decision.Failpoints.NextGeneration(group.Generation);
+        group.Generation = decision.Rules.NextGeneration(group.Generation);
         group.Protocol = null;
         group.LeaderId = null;
         decision.Write(GroupRecords.Group(group, decision.TimestampMs, _ => default));
@@ -160,7 +160,7 @@ internal static class Rebalances
 
     private static void BeginGeneration(ClassicGroup group, GroupDecisionBuilder decision)
     {
-        group.Generation = decision.Failpoints.NextGeneration(group.Generation);
+        group.Generation = decision.Rules.NextGeneration(group.Generation);
         group.Protocol = ProtocolSelection.Select(group.Members);
         group.SubscribedTopics = GroupSubscriptions.TopicsOf(group);
         group.MoveTo(ClassicGroupState.CompletingRebalance, decision.TimestampMs);

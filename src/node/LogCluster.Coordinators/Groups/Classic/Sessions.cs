@@ -17,7 +17,7 @@ internal static class Sessions
             return ErrorCode.CoordinatorNotAvailable;
         if (group.Validate(memberId, instanceId) is var error and not ErrorCode.None)
             return error;
-        if (!decision.Failpoints.IsCurrent(generation, group.Generation))
+        if (!decision.Rules.IsCurrent(generation, group.Generation))
             return ErrorCode.IllegalGeneration;
         if (group.State == ClassicGroupState.Empty)
             return ErrorCode.UnknownMemberId;
@@ -38,7 +38,7 @@ internal static class Sessions
 
     private static void Expire(ClassicGroup group, ClassicMember member, GroupDecisionBuilder decision)
     {
-        if (group.State == ClassicGroupState.Dead || group.Find(member.Id) != member || !decision.Failpoints.MayRemoveSilent(member))
+        if (group.State == ClassicGroupState.Dead || group.Find(member.Id) != member || !decision.Rules.MayRemoveSilent(member))
             return;
         if (group.State == ClassicGroupState.PreparingRebalance)
             group.RebalanceStart?.Missing.Add(member.Id);
@@ -55,7 +55,7 @@ internal static class Sessions
     public static void Resume(ClassicGroup group, GroupDecisionBuilder decision)
     {
         foreach (var member in group.Members)
-            Sessions.Restart(group, member, decision.Settings.Failpoints.SessionAfterLoadingMs(member), decision);
+            Sessions.Restart(group, member, decision.Settings.Rules.SessionAfterLoadingMs(member), decision);
         if (ReasonToRebalance(group, decision) is null)
             return;
         decision.Schedule(

@@ -16,7 +16,7 @@ internal static class StaticRejoins
         // A request that still waits under the old id comes from a duplicate, which is fenced.
         PendingRequests.ReplyToJoin(old, JoinReplies.Rejected(old.Id, ErrorCode.FencedInstanceId), decision);
         PendingRequests.ReplyToSync(old, new SyncGroupResponse { ErrorCode = ErrorCode.FencedInstanceId }, decision);
-        var member = old.WithId(decision.Failpoints.IdOfReplacement(old.Id, join.NewMemberId));
+        var member = old.WithId(decision.Rules.IdOfReplacement(old.Id, join.NewMemberId));
         group.Replace(old, member);
         Sessions.Restart(group, member, member.SessionTimeoutMs, decision);
         var waiting = Joins.Update(member, join, decision);

@@ -9,7 +9,7 @@ internal static class Syncs
 {
     public static Decision<SyncGroupResponse> Decide(ClassicGroup group, SyncCommand sync, GroupDecisionBuilder decision)
     {
-        if (Check(group, sync, decision.Failpoints) is var error and not ErrorCode.None)
+        if (Check(group, sync, decision.Rules) is var error and not ErrorCode.None)
             return decision.Reply(new SyncGroupResponse { ErrorCode = error });
         var member = group.Find(sync.MemberId)!;
         switch (group.State)
@@ -25,13 +25,13 @@ internal static class Syncs
         }
     }
 
-    private static ErrorCode Check(ClassicGroup group, SyncCommand sync, GroupFailpoints failpoints)
+    private static ErrorCode Check(ClassicGroup group, SyncCommand sync, GroupRules rules)
     {
         if (group.State == ClassicGroupState.Dead)
             return ErrorCode.CoordinatorNotAvailable;
         if (group.Validate(sync.MemberId, sync.InstanceId) is var error and not ErrorCode.None)
             return error;
-        if (!failpoints.IsCurrent(sync.Generation, group.Generation))
+        if (!rules.IsCurrent(sync.Generation, group.Generation))
             return ErrorCode.IllegalGeneration;
         return Differs(sync.ProtocolType, group.ProtocolType) || Differs(sync.ProtocolName, group.Protocol)
             ? ErrorCode.InconsistentGroupProtocol
@@ -52,7 +52,7 @@ internal static class Syncs
     {
         // The client has sent a new request, so it no longer waits for the earlier one.
         PendingRequests.ReplyToSync(member, new SyncGroupResponse { ErrorCode = ErrorCode.RebalanceInProgress }, decision);
-        if (decision.Failpoints.MayKeepAssignment && !group.IsLeader(member.Id))
+        if (decision.Rules.MayKeepAssignment && !group.IsLeader(member.Id))
             return decision.Reply(Assigned(group, member.Assignment));
         if (group.IsLeader(member.Id))
             sync = Holds.Apply(group, sync, decision);

@@ -39,7 +39,7 @@ internal static class ConsumerHeartbeats
         };
         if (
             !member.HasAssignmentOf(before)
-            || decision.Settings.MemberFailpoints.RepeatsAssignment(heartbeat.IsFull || request.MemberEpoch != before.Epoch)
+            || decision.Settings.MemberRules.RepeatsAssignment(heartbeat.IsFull || request.MemberEpoch != before.Epoch)
         )
             response.Assignment = new() { TopicPartitions = member.Assigned.Keys.ByTopic(TopicOf) };
         return response;

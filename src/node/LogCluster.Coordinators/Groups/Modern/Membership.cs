@@ -30,7 +30,7 @@ internal static class Membership
             var isKnown = group.Find(memberId) is not null;
             if (group.FindStatic(instanceId) is { } owner && owner.Id != memberId)
             {
-                return !isKnown && (mayEvict || decision.Settings.MemberFailpoints.HasReleasedInstance(owner.Epoch))
+                return !isKnown && (mayEvict || decision.Settings.MemberRules.HasReleasedInstance(owner.Epoch))
                     ? null
                     : new(
                         ErrorCode.UnreleasedInstanceId,
@@ -116,7 +116,7 @@ internal static class Membership
                 () => 0,
                 later =>
                 {
-                    if (group.Find(memberId) is not null && later.Settings.MemberFailpoints.IsFencedBy(kind))
+                    if (group.Find(memberId) is not null && later.Settings.MemberRules.IsFencedBy(kind))
                         group.Remove([memberId], ReasonOf(kind, memberId), later);
                 }
             );

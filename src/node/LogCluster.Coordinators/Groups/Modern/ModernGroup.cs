@@ -196,16 +196,16 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     /// </summary>
     public override ErrorCode ValidateCommit(CommitAttempt commit, GroupSettings settings)
     {
-        if ((commit.Epoch < 0 && settings.Failpoints.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))
+        if ((commit.Epoch < 0 && settings.Rules.MayCommitAsNonMember(IsEmpty)) || (commit.IsTransactional && commit.IsAnonymous))
             return ErrorCode.None;
         if (Find(commit.MemberId) is not { } member)
-            return settings.MemberFailpoints.CommitOfStranger;
+            return settings.MemberRules.CommitOfStranger;
         if (!commit.IsTransactional && !commit.KnowsMemberEpochs && !UsesClassicProtocol(member))
             return ErrorCode.UnsupportedVersion;
         if (commit.Epoch == member.Epoch)
             return ErrorCode.None;
         var ownsAll = commit.Partitions.All(partition =>
-            settings.MemberFailpoints.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id))
+            settings.MemberRules.HasOwnedSince(commit.Epoch, AssignmentEpochOf(member, partition.Topic, partition.Id))
         );
         return commit.Epoch < member.Epoch && ownsAll ? ErrorCode.None : WrongEpochOf(member);
     }
@@ -235,7 +235,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
 
     public override void Resume(GroupDecisionBuilder decision)
     {
-        foreach (var member in Members.Where(_ => decision.Settings.MemberFailpoints.WatchesLoadedMembers))
+        foreach (var member in Members.Where(_ => decision.Settings.MemberRules.WatchesLoadedMembers))
         {
             this.RestartSession(member, decision);
             this.WatchRevocation(member, decision);

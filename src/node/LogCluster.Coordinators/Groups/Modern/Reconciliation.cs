@@ -34,7 +34,7 @@ internal static class Reconciliation
         /// </summary>
         public TMember NextStep(TMember member, ValueSet<T>? reported, GroupDecisionBuilder decision)
         {
-            var failpoints = decision.Settings.MemberFailpoints;
+            var rules = decision.Settings.MemberRules;
             if (!HasRevoked(member.Revoking))
                 return member;
             // The target stays as it is, so each member gets its partitions back after the pause.
@@ -52,7 +52,7 @@ internal static class Reconciliation
             }
 
             var missing = target.Where(item => !kept.ContainsKey(item)).ToList();
-            var free = missing.FindAll(item => failpoints.MayAssign(group.HasOtherOwner(member, item)));
+            var free = missing.FindAll(item => rules.MayAssign(group.HasOtherOwner(member, item)));
             var state = free.Count == missing.Count ? MemberState.Stable : MemberState.Unreleased;
             if (state == member.State && member.Epoch == group.AssignmentEpoch && free.Count == 0 && lost.IsEmpty)
                 return member;
@@ -67,7 +67,7 @@ internal static class Reconciliation
             };
 
             bool HasRevoked(ImmutableSortedDictionary<T, int> items) =>
-                items.IsEmpty || failpoints.HasRevoked(reported?.Any(items.ContainsKey));
+                items.IsEmpty || rules.HasRevoked(reported?.Any(items.ContainsKey));
         }
 
         /// <summary>Validates the identity and epoch of a heartbeat other than a join. Returns the error, or null if it is valid.</summary>
@@ -76,7 +76,7 @@ internal static class Reconciliation
             if (group.CheckIdentity(memberId, instanceId) is { } fault)
                 return fault;
             var member = group.Find(memberId)!;
-            return epoch < 0 ? null : member.CheckEpoch(epoch, decision.Settings.MemberFailpoints.MayRetryEpoch(reported?.All(MayOwn)));
+            return epoch < 0 ? null : member.CheckEpoch(epoch, decision.Settings.MemberRules.MayRetryEpoch(reported?.All(MayOwn)));
 
             // The member may have missed the response that promoted its standby task.
             bool MayOwn(T item) =>

@@ -20,7 +20,7 @@ internal static class TargetAssignments
     {
         public void BumpEpoch(RebalanceReason reason, GroupDecisionBuilder decision)
         {
-            decision.Apply(group.EpochRecord(decision.Settings.MemberFailpoints.NextEpoch(group.Epoch, reason.Cause), decision));
+            decision.Apply(group.EpochRecord(decision.Settings.MemberRules.NextEpoch(group.Epoch, reason.Cause), decision));
             group.RebalanceStart ??= new RebalanceStart(reason, decision.Timers.ElapsedMs);
         }
 

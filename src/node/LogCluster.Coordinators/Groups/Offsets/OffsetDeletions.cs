@@ -25,7 +25,7 @@ internal static class OffsetDeletions
             var partitions = topic.Partitions.ConvertAll(partition => new OffsetDeleteResponse.OffsetDeleteResponsePartition
             {
                 PartitionIndex = partition.PartitionIndex,
-                ErrorCode = decision.Failpoints.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isHoldEffective)
+                ErrorCode = decision.Rules.MayDeleteOffset(group.IsSubscribed(topic.Name) && !isHoldEffective)
                     ? Delete(entry, pending, topic.Name, partition.PartitionIndex, decision)
                     : ErrorCode.GroupSubscribedToTopic,
             });
@@ -88,7 +88,7 @@ internal static class OffsetDeletions
         }
 
         bool IsDeleted(string topic, CommittedOffset offset) =>
-            offset.RecordOffset < beforeOffset && decision.Failpoints.IsDeleted(topic, offset.TopicId, topics);
+            offset.RecordOffset < beforeOffset && decision.Rules.IsDeleted(topic, offset.TopicId, topics);
     }
 
     private static ErrorCode Delete(GroupEntry entry, PendingOffsets pending, string topic, int partition, GroupDecisionBuilder decision)
@@ -114,7 +114,7 @@ internal static class GroupDeletions
             null => ErrorCode.GroupIdNotFound,
             // Its states have to be deleted first, so the client retries.
             ShareGroup { IsEmpty: true } share when share.Partitions.TopicIds.Any() => ErrorCode.CoordinatorNotAvailable,
-            { } group => decision.Failpoints.MayDeleteGroup(group.IsEmpty) ? ErrorCode.None : ErrorCode.NonEmptyGroup,
+            { } group => decision.Rules.MayDeleteGroup(group.IsEmpty) ? ErrorCode.None : ErrorCode.NonEmptyGroup,
         };
         if (error == ErrorCode.None)
         {

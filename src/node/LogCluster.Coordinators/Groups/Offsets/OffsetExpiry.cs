@@ -18,7 +18,7 @@ internal static class OffsetExpiry
             if (
                 !decision.IsFull
                 && IsExpired(group, topic, offset, decision)
-                && decision.Failpoints.MayExpireBeside(pending.Has(new OffsetKey(entry.Id, topic, partition)))
+                && decision.Rules.MayExpireBeside(pending.Has(new OffsetKey(entry.Id, topic, partition)))
             )
                 decision.Write(GroupRecords.OffsetTombstone(entry.Id, topic, partition));
             else
@@ -31,9 +31,9 @@ internal static class OffsetExpiry
 
     private static bool IsExpired(Group group, string topic, CommittedOffset offset, GroupDecisionBuilder decision)
     {
-        if (!decision.Failpoints.MayExpire(group.IsSubscribed(topic)) || decision.Image.RestoreSourceOf(topic) is not null)
+        if (!decision.Rules.MayExpire(group.IsSubscribed(topic)) || decision.Image.RestoreSourceOf(topic) is not null)
             return false;
         return group.RetentionStartMs(offset) is { } sinceMs
-            && offset.IsExpired(decision.WallClockMs, sinceMs, decision.Failpoints.RetentionMs(decision.Settings.OffsetsRetentionMs));
+            && offset.IsExpired(decision.WallClockMs, sinceMs, decision.Rules.RetentionMs(decision.Settings.OffsetsRetentionMs));
     }
 }

@@ -3,11 +3,10 @@ using LogCluster.Core;
 namespace LogCluster.Replication;
 
 /// <summary>
-/// Failpoints that inject bugs into log divergence detection. Raft and ISR replication both compare the end offsets of leader epochs
-/// (KIP-101, KIP-279, KIP-595). The defaults are the production behavior; only tests and the simulator override them, to prove that their
-/// checks detect each bug.
+/// The safety rules that make a follower's log a prefix of its leader's. An epoch has one leader, so two logs can differ only after the end
+/// of their last common epoch. Raft and ISR replication both truncate there (KIP-101, KIP-279, KIP-595).
 /// </summary>
-internal abstract class DivergenceFailpoints
+internal abstract class DivergenceRules
 {
     /// <summary>Returns the diverging epoch and its end offset, or null if the replica's log is a prefix of the leader's log.</summary>
     /// <param name="leaderEnd">The end offset, in the leader's log, of the largest epoch up to the replica's last epoch.</param>

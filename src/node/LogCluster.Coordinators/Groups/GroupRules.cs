@@ -8,11 +8,11 @@ namespace LogCluster.Coordinators.Groups;
 /// The group coordinator's safety rules, each a pure function. Production uses only this class. The simulator overrides individual rules to
 /// inject bugs, and verifies that its checks detect them.
 /// </summary>
-#pragma warning disable CA1852 // The simulator's mistakes derive from it.
-internal class GroupFailpoints
+#pragma warning disable CA1852 // The simulator's injected bugs derive from it.
+internal class GroupRules
 #pragma warning restore CA1852
 {
-    public static readonly GroupFailpoints None = new();
+    public static readonly GroupRules Default = new();
 
     /// <summary>Returns whether a generation is current. A member of another generation may have lost its partitions.</summary>
     public virtual bool IsCurrent(int generation, int current) => generation == current;

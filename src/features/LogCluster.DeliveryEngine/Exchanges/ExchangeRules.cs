@@ -4,12 +4,12 @@ using LogCluster.DeliveryEngine.Store;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Failpoints that inject bugs into exchanges. The defaults are the production behavior; only tests and the simulator override them, to
-/// prove that their checks detect each bug.
+/// The safety rules of exchanges, each a pure function. Production always uses these rules. Tests override one at a time, to prove that
+/// their checks detect the resulting bug.
 /// </summary>
-public class ExchangeFailpoints : StoreFailpoints
+public class ExchangeRules : StoreRules
 {
-    public static readonly ExchangeFailpoints None = new();
+    public static readonly ExchangeRules Default = new();
 
     /// <summary>Unread records may cancel a message, so the time of an exchange stands at the last record that it has read.</summary>
     public virtual long HorizonMs(long wallClockMs, long readUpToMs) => Math.Min(wallClockMs, readUpToMs);
@@ -22,7 +22,7 @@ public class ExchangeFailpoints : StoreFailpoints
     /// <summary>A shipment leaves only when every successor will know of it.</summary>
     public virtual bool WaitsForCommit => true;
 
-    public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.None;
+    public ShippingRules Shipping { get; init; } = ShippingRules.Default;
 
     /// <summary>Retention must spare the tables and roots that the store still needs.</summary>
     public virtual long DeletableBelow(long retainedFrom, long neededFrom) => Math.Min(retainedFrom, neededFrom);

@@ -3,12 +3,12 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Tiering.Segments;
 
 /// <summary>
-/// Failpoints that inject bugs into tiered storage. The defaults are the production behavior; only tests and the simulator override them,
-/// to prove that their checks detect each bug.
+/// The safety rules of tiered storage, each a pure function. Production always uses these rules. Tests override one at a time, to prove
+/// that their checks detect the resulting bug.
 /// </summary>
-public class TieringFailpoints
+public class TieringRules
 {
-    public static readonly TieringFailpoints None = new();
+    public static readonly TieringRules Default = new();
 
     /// <summary>
     /// Returns whether a segment is readable. The objects of an unfinished upload may be missing, or be deleted at any time.

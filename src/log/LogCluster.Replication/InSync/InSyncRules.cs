@@ -4,16 +4,25 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// Failpoints that inject bugs into ISR replication. Each is a safety decision, written as a pure function. The defaults are the production
-/// behavior; the simulator overrides them to prove that its checks detect each bug.
+/// The safety rules of ISR replication, each a pure function. The controller may elect any ISR member without comparing logs, so these
+/// rules ensure that every member can lead:
+/// <list type="bullet">
+/// <item>Every member has all committed records. See <see cref="MayCommit"/>, <see cref="MayBeMember"/> and <see cref="HoldsBack"/>.</item>
+/// <item>A replica joins only with those records. See <see cref="MayJoin"/>, <see cref="JoinOffset"/> and
+/// <see cref="IsCurrentBrokerEpoch"/>.</item>
+/// <item>Replicas agree on their content. See <see cref="DivergenceRules"/> and <see cref="MayHaveMissedRemoval"/>.</item>
+/// <item>Clients see only committed records and the current leader. See <see cref="ReadEnd"/>, <see cref="CheckEpoch"/> and
+/// <see cref="LeaseStartMs"/>.</item>
+/// </list>
+/// Production always uses these rules. The simulator overrides one at a time, to prove that its checks detect the resulting bug.
 /// </summary>
-#pragma warning disable CA1852 // The simulator's mistakes derive from it.
-internal class InSyncFailpoints : DivergenceFailpoints
+#pragma warning disable CA1852 // The simulator's injected bugs derive from it.
+internal class InSyncRules : DivergenceRules
 #pragma warning restore CA1852
 {
-    public static readonly InSyncFailpoints None = new();
+    public static readonly InSyncRules Default = new();
 
-    /// <summary>Returns <c>min.insync.replicas</c>, capped at the partition's replica count.</summary>
+    /// <summary>Returns <c>min.insync.replicas</c>, capped at the replica count. A higher minimum would prevent every commit.</summary>
     public virtual int EffectiveMinInSync(int configured, int replicaCount) => Math.Min(configured, replicaCount);
 
     /// <summary>
@@ -57,7 +66,10 @@ internal class InSyncFailpoints : DivergenceFailpoints
     /// <summary>Returns the mark that a leader sends to its followers. With null, it behaves as Kafka and 0.11.0 do.</summary>
     public virtual CompactionMark? ReportedMark(CompactionMark? mark) => mark;
 
-    /// <summary>Returns whether the leader's mark requires a follower to refetch its log.</summary>
+    /// <summary>
+    /// Returns whether the leader's mark requires a follower to refetch its log. A follower that has missed a removed tombstone or marker
+    /// would later serve deleted keys or aborted records (decision 0040).
+    /// </summary>
     public virtual bool MayHaveMissedRemoval(CompactionMark leaderMark, long logEndOffset, CompactionMark ownMark) =>
         leaderMark.Invalidates(logEndOffset, ownMark);
 
@@ -75,15 +87,15 @@ internal class InSyncFailpoints : DivergenceFailpoints
     public virtual bool IsRepaired(long copiedUpTo, long endOffset) => copiedUpTo == endOffset;
 
     /// <summary>
-    /// Returns whether a replica fetched with its currently registered broker epoch (KIP-903). Also accepts -1, from a broker that sends no
-    /// epoch.
+    /// Returns whether a replica fetched with its currently registered broker epoch. A broker that has restarted since may have lost the
+    /// records that it confirmed (KIP-903). Also accepts -1, from a broker that sends no epoch.
     /// </summary>
     public virtual bool IsCurrentBrokerEpoch(long? fetchedUnder, long? registered) =>
         fetchedUnder is { } epoch && registered is { } current && (epoch == InSyncMember.UnknownEpoch || epoch == current);
 
     /// <summary>
-    /// Validates a request's leader epoch, if it has one (KIP-320). Returns FENCED_LEADER_EPOCH for an older epoch, and
-    /// UNKNOWN_LEADER_EPOCH for one that is ahead of the local metadata.
+    /// Validates a request's leader epoch, if it has one, because offsets may denote other records in another epoch (KIP-320). Returns
+    /// FENCED_LEADER_EPOCH for an older epoch, and UNKNOWN_LEADER_EPOCH for one that is ahead of the local metadata.
     /// </summary>
     public virtual ErrorCode CheckEpoch(LeaderEpoch requested, LeaderEpoch current)
     {
@@ -94,11 +106,15 @@ internal class InSyncFailpoints : DivergenceFailpoints
 
     /// <summary>
     /// Returns the offset below which a consumer may read: the high watermark, or the last stable offset with read_committed (KIP-98).
+    /// Later records may still be truncated or aborted.
     /// </summary>
     public virtual long ReadEnd(bool readCommitted, long highWatermark, long lastStableOffset) =>
         readCommitted ? lastStableOffset : highWatermark;
 
-    /// <summary>A follower's high watermark is that of its leader, limited to the follower's own log end offset.</summary>
+    /// <summary>
+    /// Returns a follower's high watermark: that of its leader, limited to its own log end offset. Only the leader knows which records the
+    /// other members have.
+    /// </summary>
     public virtual long FollowerHighWatermark(long leaderHighWatermark, long ownEndOffset) => Math.Min(leaderHighWatermark, ownEndOffset);
 
     /// <summary>

@@ -1,12 +1,12 @@
 namespace LogCluster.StateMachines;
 
 /// <summary>
-/// Failpoints that inject bugs into a state machine host. Each is a safety decision, written as a pure function. The defaults are the
-/// production behavior; only tests and the simulator override them, to prove that their checks detect each bug.
+/// The safety rules of a state machine host, each a pure function. Production always uses these rules. Tests override one at a time, to
+/// prove that their checks detect the resulting bug.
 /// </summary>
-public class HostFailpoints
+public class HostRules
 {
-    public static readonly HostFailpoints None = new();
+    public static readonly HostRules Default = new();
 
     /// <summary>The high watermark that a reply waits for: everything that the command read or wrote must be committed.</summary>
     public virtual long ReplyAfter(long dependsOnOffset) => dependsOnOffset;

@@ -4,12 +4,12 @@ using LogCluster.DeliveryEngine.Shipping;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Failpoints that inject bugs into queues. The defaults are the production behavior; only tests and the simulator override them, to prove
-/// that their checks detect each bug.
+/// The safety rules of queues, each a pure function. Production always uses these rules. Tests override one at a time, to prove that their
+/// checks detect the resulting bug.
 /// </summary>
-public class QueueFailpoints
+public class QueueRules
 {
-    public static readonly QueueFailpoints None = new();
+    public static readonly QueueRules Default = new();
 
     /// <summary>A member whose lock has expired must not decide about a record that another one works on.</summary>
     public virtual bool MayAcknowledge(string holder, string member) => holder == member;
@@ -55,5 +55,5 @@ public class QueueFailpoints
     /// <summary>The state does not say when a backoff or a lock began, so a new leader waits for a whole one.</summary>
     public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
 
-    public ShippingFailpoints Shipping { get; init; } = ShippingFailpoints.None;
+    public ShippingRules Shipping { get; init; } = ShippingRules.Default;
 }

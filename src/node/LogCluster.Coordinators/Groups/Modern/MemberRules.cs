@@ -2,12 +2,12 @@ using LogCluster.Core;
 
 namespace LogCluster.Coordinators.Groups.Modern;
 
-/// <summary>The safety rules of the KIP-848 protocol. As with <see cref="GroupFailpoints"/>, only the simulator overrides them.</summary>
-#pragma warning disable CA1852 // The simulator's mistakes derive from it.
-internal class MemberFailpoints
+/// <summary>The safety rules of the KIP-848 protocol. As with <see cref="GroupRules"/>, only the simulator overrides them.</summary>
+#pragma warning disable CA1852 // The simulator's injected bugs derive from it.
+internal class MemberRules
 #pragma warning restore CA1852
 {
-    public static readonly MemberFailpoints None = new();
+    public static readonly MemberRules Default = new();
 
     /// <summary>Allows assigning a partition only if no other member owns it.</summary>
     public virtual bool MayAssign(bool hasOtherOwner) => !hasOtherOwner;

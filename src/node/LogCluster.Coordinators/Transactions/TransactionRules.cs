@@ -4,11 +4,11 @@ namespace LogCluster.Coordinators.Transactions;
 /// The transaction coordinator's safety rules, each a pure function. Production uses only this class. The simulator overrides individual
 /// rules to inject bugs, and verifies that its checks detect them.
 /// </summary>
-#pragma warning disable CA1852 // The simulator's mistakes derive from it.
-internal class TransactionFailpoints
+#pragma warning disable CA1852 // The simulator's injected bugs derive from it.
+internal class TransactionRules
 #pragma warning restore CA1852
 {
-    public static readonly TransactionFailpoints None = new();
+    public static readonly TransactionRules Default = new();
 
     /// <summary>Returns whether a producer epoch is current. Any other epoch is fenced, or belongs to an earlier transaction.</summary>
     public virtual bool IsCurrent(short epoch, short current) => epoch == current;
