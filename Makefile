@@ -8,7 +8,7 @@ SEED ?=
 SCENARIO ?=
 HOURS ?=
 KAFKA ?=
-MISTAKE ?=
+BUG ?=
 N ?= 3
 PORT ?= 9092
 DIR ?= ./data/cluster
@@ -180,9 +180,9 @@ fuzz: ## Fuzz the decoder and a real node with malformed and oversized Kafka and
 	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --costs all $(ARGS)
 	@$(RUN) --project tests/LogCluster.Fuzz -- --seconds $$(($(SECONDS_TO_FUZZ) / 4)) --protocol amqp $(ARGS)
 
-chaos: setup-test server ## Inject faults into three nodes under client load for five minutes; HOURS=2, SEED=7, SCENARIO=kills,disks, KAFKA=yes, MISTAKE=NAME
-	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(MISTAKE),LogCluster.MistakenNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)
-	@CHAOS_MISTAKE=$(MISTAKE) chaos-tests/run $(if $(SCENARIO),--scenario $(SCENARIO)) $(if $(SEED),--seed $(SEED)) $(if $(HOURS),--hours $(HOURS)) $(if $(KAFKA),--kafka yes)
+chaos: setup-test server ## Inject faults into three nodes under client load for five minutes; HOURS=2, SEED=7, SCENARIO=kills,disks, KAFKA=yes, BUG=NAME
+	@$(if $(BUILT),,for project in LogCluster.Chaos $(if $(BUG),LogCluster.BuggyNode); do $(DOTNET) build chaos-tests/$$project -c Release -v quiet --nologo || exit 1; done)
+	@CHAOS_BUG=$(BUG) chaos-tests/run $(if $(SCENARIO),--scenario $(SCENARIO)) $(if $(SEED),--seed $(SEED)) $(if $(HOURS),--hours $(HOURS)) $(if $(KAFKA),--kafka yes)
 
 compare: server ## Compare admin, group and transaction responses with Apache Kafka; requires KAFKA_HOME or tests/setup/fetch-kafka
 	@tests/setup/compare $(CONFIGURATION)

@@ -18,7 +18,7 @@ if (options.ComparesKafka && KafkaTools.Missing is { } missing)
 
 var artifacts = Path.Combine(Repository.Root, "artifacts/chaos");
 var network = await Network.CreateAsync(Cluster.Size);
-var report = new Report(artifacts, Environment.GetEnvironmentVariable("CHAOS_MISTAKE") ?? "");
+var report = new Report(artifacts, Environment.GetEnvironmentVariable("CHAOS_BUG") ?? "");
 var clock = Stopwatch.StartNew();
 var seed = options.Seed;
 do

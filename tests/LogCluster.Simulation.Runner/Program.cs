@@ -6,8 +6,8 @@ if (RunnerOptions.TryParse(args, out var fault) is not { } options)
     return 2;
 }
 
-if (options.TriesMistakes)
-    return MistakeSweep.Run(options.Scenario);
+if (options.TriesBugs)
+    return BugSweep.Run(options.Scenario);
 if (options.Seed is { } seed)
     return SeedReplay.Run(seed, options);
 var failed = 0;

@@ -9,13 +9,13 @@ internal sealed record RunnerOptions(
     int SeedCount,
     int FirstSeed,
     int? Seed,
-    string? Mistake,
+    string? Bug,
     bool IsQuiet,
-    bool TriesMistakes
+    bool TriesBugs
 )
 {
     public const string Usage =
-        "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--mistake NAME] a mistake is planted | --mistakes tries "
+        "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "
         + "them all; [--scenario NAME] is node, groups, consumers, queues, exchanges, amqp, amqp-selectors, "
         + "amqp-limits, amqp-transactions, transactions, durability, outages, clocks, "
         + "cluster, reassignments, unreplicated, network, journal, power, gateway, tiering, backup or quorum";
@@ -74,9 +74,9 @@ internal sealed record RunnerOptions(
         fault = null;
         for (var i = 0; i < args.Length; i++)
         {
-            if (args[i] is "--quiet" or "--mistakes")
+            if (args[i] is "--quiet" or "--bugs")
             {
-                options = args[i] == "--quiet" ? options with { IsQuiet = true } : options with { TriesMistakes = true };
+                options = args[i] == "--quiet" ? options with { IsQuiet = true } : options with { TriesBugs = true };
                 continue;
             }
 
@@ -87,9 +87,9 @@ internal sealed record RunnerOptions(
             }
 
             var (name, value) = (args[i], args[++i]);
-            if (name == "--mistake")
+            if (name == "--bug")
             {
-                options = options with { Mistake = value };
+                options = options with { Bug = value };
                 continue;
             }
 

@@ -25,7 +25,7 @@ internal static class SeedSweep
             new ParallelOptions { MaxDegreeOfParallelism = Environment.ProcessorCount },
             seed =>
             {
-                var result = options.Scenario.Run(seed, options.Mistake, false);
+                var result = options.Scenario.Run(seed, options.Bug, false);
                 lock (sync)
                 {
                     seeds++;
@@ -84,7 +84,7 @@ internal static class SeedReplay
 {
     public static int Run(int seed, RunnerOptions options)
     {
-        var result = options.Scenario.Run(seed, options.Mistake, !options.IsQuiet);
+        var result = options.Scenario.Run(seed, options.Bug, !options.IsQuiet);
         foreach (var line in result.Trace)
             Console.WriteLine(line);
         Console.WriteLine(

@@ -6,7 +6,7 @@ public sealed class BackupTests(ITestOutputHelper output)
 {
     private const int Seeds = 4;
 
-    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("backup");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("backup");
 
     [Fact]
     public void A_destroyed_cluster_comes_back_with_all_that_it_had_acknowledged_before_its_point()
@@ -18,6 +18,6 @@ public sealed class BackupTests(ITestOutputHelper output)
     }
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_the_backup_is_caught(string name) => MistakeHunt.Catch("backup", name, output);
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_in_the_backup_is_caught(string name) => BugHunt.Catch("backup", name, output);
 }

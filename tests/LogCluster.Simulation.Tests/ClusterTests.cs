@@ -10,7 +10,7 @@ public sealed class ClusterTests(ITestOutputHelper output)
     private const int UnreplicatedSeeds = 10;
     private const int NetworkSeeds = 20;
 
-    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("cluster");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("cluster");
 
     [Fact]
     public void A_cluster_keeps_its_promises_under_every_fault()
@@ -44,7 +44,7 @@ public sealed class ClusterTests(ITestOutputHelper output)
     public void A_seed_of_a_cluster_replays_to_the_same_trace() => CleanRuns.AssertReplays("cluster", 17);
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_a_cluster_is_caught(string name) =>
-        MistakeHunt.Catch("cluster", name, output, seed => ClusterScenario.RunWithout(seed, name));
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_in_a_cluster_is_caught(string name) =>
+        BugHunt.Catch("cluster", name, output, seed => ClusterScenario.RunWithout(seed, name));
 }

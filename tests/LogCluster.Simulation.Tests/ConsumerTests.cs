@@ -5,11 +5,11 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class ConsumerTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("consumers");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("consumers");
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_is_caught(string name) => MistakeHunt.Catch("consumers", name, output);
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_is_caught(string name) => BugHunt.Catch("consumers", name, output);
 
     [Fact]
     public void A_hundred_members_keep_the_promises_under_faults()

@@ -4,9 +4,9 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class OutageTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Bugs => MistakeHunt.BugsOf("outages");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("outages");
 
     [Theory]
     [MemberData(nameof(Bugs))]
-    public void An_injected_bug_in_the_catch_up_after_an_outage_is_caught(string bug) => MistakeHunt.Catch("outages", bug, output);
+    public void An_injected_bug_in_the_catch_up_after_an_outage_is_caught(string bug) => BugHunt.Catch("outages", bug, output);
 }

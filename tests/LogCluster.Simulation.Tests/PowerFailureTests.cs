@@ -6,7 +6,7 @@ public sealed class PowerFailureTests(ITestOutputHelper output)
 {
     private const int Seeds = 12;
 
-    public static TheoryData<string> Bugs => MistakeHunt.BugsOf("power");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("power");
 
     [Fact]
     public void Transactions_and_offsets_of_durable_topics_survive_cluster_wide_power_failures()
@@ -18,5 +18,5 @@ public sealed class PowerFailureTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Bugs))]
-    public void An_unflushed_internal_topic_is_caught(string bug) => MistakeHunt.Catch("power", bug, output);
+    public void An_unflushed_internal_topic_is_caught(string bug) => BugHunt.Catch("power", bug, output);
 }

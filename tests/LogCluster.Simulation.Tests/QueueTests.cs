@@ -4,11 +4,11 @@ namespace LogCluster.Simulation.Tests;
 
 public sealed class QueueTests(ITestOutputHelper output)
 {
-    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("queues");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("queues");
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_is_caught(string name) => MistakeHunt.Catch("queues", name, output);
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_is_caught(string name) => BugHunt.Catch("queues", name, output);
 
     [Fact]
     public void A_seed_keeps_the_promises_and_replays_exactly()

@@ -7,7 +7,7 @@ public sealed class QuorumTests(ITestOutputHelper output)
 {
     private const int Seeds = 400;
 
-    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("quorum");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("quorum");
 
     [Fact]
     public void A_quorum_keeps_its_promises_under_every_fault()
@@ -27,8 +27,8 @@ public sealed class QuorumTests(ITestOutputHelper output)
     }
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_a_quorum_is_caught(string name) => MistakeHunt.Catch("quorum", name, output);
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_in_a_quorum_is_caught(string name) => BugHunt.Catch("quorum", name, output);
 
     /// <summary>It takes four elections in a certain order, so it is the first to escape when the faults become tamer.</summary>
     [Fact]

@@ -7,7 +7,7 @@ public sealed class TieringTests(ITestOutputHelper output)
 {
     private const int Seeds = 8;
 
-    public static TheoryData<string> Mistakes => MistakeHunt.BugsOf("tiering");
+    public static TheoryData<string> Bugs => BugHunt.BugsOf("tiering");
 
     [Fact]
     public void Clients_notice_nothing_of_the_bucket_under_every_fault()
@@ -19,7 +19,7 @@ public sealed class TieringTests(ITestOutputHelper output)
     }
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_in_tiered_storage_is_caught(string name) =>
-        MistakeHunt.Catch("tiering", name, output, seed => TieringScenario.RunWithout(seed, name));
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_in_tiered_storage_is_caught(string name) =>
+        BugHunt.Catch("tiering", name, output, seed => TieringScenario.RunWithout(seed, name));
 }

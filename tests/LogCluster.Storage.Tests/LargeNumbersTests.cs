@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Storage.Compaction;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;

@@ -1,5 +1,5 @@
 using LogCluster.Records;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Storage.Compaction;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Tests.Support;

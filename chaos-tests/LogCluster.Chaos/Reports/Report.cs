@@ -9,8 +9,8 @@ namespace LogCluster.Chaos.Reports;
 /// Prints a line for each trial and writes <c>report.txt</c> and <c>report.html</c>. It deletes the files of a trial without a violation.
 /// Not thread-safe.
 /// </summary>
-/// <param name="mistake">The bug that our nodes have on purpose; empty without one.</param>
-internal sealed class Report(string directory, string mistake)
+/// <param name="bug">The bug that our nodes have on purpose; empty without one.</param>
+internal sealed class Report(string directory, string bug)
 {
     private const int FindingsShownMax = 10;
 
@@ -53,8 +53,8 @@ internal sealed class Report(string directory, string mistake)
         Say($"  {string.Join("; ", history.Of<FaultInjected>().Select(fault => $"{fault.Name}, {fault.Target}"))}");
         foreach (var line in AmqpFigures.Of(history))
             Say($"  {line}");
-        if (mistake.Length > 0 && result.IsOwn)
-            Say($"  the nodes had the mistake {mistake} on purpose");
+        if (bug.Length > 0 && result.IsOwn)
+            Say($"  the nodes had the bug {bug} on purpose");
         if (history.Of<Interrupted>().Any())
             Say("  the trial was interrupted, so lost writes may not have been counted");
         foreach (var replaced in history.Of<ClientReplaced>())
@@ -72,7 +72,7 @@ internal sealed class Report(string directory, string mistake)
         else
             Say(
                 $"  repeat it with: make chaos SCENARIO={scenario.Name} "
-                    + $"SEED={result.Trial.Seed}{(!result.IsOwn ? " KAFKA=yes" : mistake.Length > 0 ? $" MISTAKE={mistake}" : "")}; "
+                    + $"SEED={result.Trial.Seed}{(!result.IsOwn ? " KAFKA=yes" : bug.Length > 0 ? $" BUG={bug}" : "")}; "
                     + $"its files are in {Path.GetDirectoryName(path)} until then"
             );
 

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Disk;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Storage;
 using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Time.Testing;

@@ -6,9 +6,9 @@ namespace LogCluster.Replication.Tests.InSync;
 public sealed class RandomHistoryTests
 {
     private const int SeedsOfATest = 60;
-    private const int SeedsOfAMistakeMax = 1_000;
+    private const int SeedsOfABugMax = 1_000;
 
-    public static TheoryData<string> Mistakes => [.. InSyncMistakes.All.Keys];
+    public static TheoryData<string> Bugs => [.. InjectedInSyncBugs.All.Keys];
 
     [Theory]
     [InlineData(0)]
@@ -30,12 +30,12 @@ public sealed class RandomHistoryTests
     }
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void A_planted_mistake_is_caught(string mistake)
+    [MemberData(nameof(Bugs))]
+    public void An_injected_bug_is_caught(string bug)
     {
-        for (var seed = 0; seed < SeedsOfAMistakeMax; seed++)
+        for (var seed = 0; seed < SeedsOfABugMax; seed++)
         {
-            using var history = new RandomHistory(seed, InSyncMistakes.All[mistake]);
+            using var history = new RandomHistory(seed, InjectedInSyncBugs.All[bug]);
             try
             {
                 if (history.Run() is not null)
@@ -43,11 +43,11 @@ public sealed class RandomHistoryTests
             }
             catch (Exception e) when (e is Core.InvariantViolationException or IndexOutOfRangeException)
             {
-                // A failed assertion also catches the mistake.
+                // A failed assertion also catches the bug.
                 return;
             }
         }
 
-        Assert.Fail($"The mistake was not caught in {SeedsOfAMistakeMax} histories.");
+        Assert.Fail($"The bug was not caught in {SeedsOfABugMax} histories.");
     }
 }

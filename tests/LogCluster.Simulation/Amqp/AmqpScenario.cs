@@ -29,12 +29,12 @@ public static class AmqpScenario
         ["removes-open-messages"] = new() { RemovesOnlyFinished = false },
     };
 
-    public static IReadOnlyList<string> Mistakes { get; } = [.. Failpoints.Keys, LeaseBug];
+    public static IReadOnlyList<string> Bugs { get; } = [.. Failpoints.Keys, LeaseBug];
 
-    /// <param name="mistake">A name from <see cref="Mistakes"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="Bugs"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var weather = (seed % 5) switch
         {
             0 => AmqpWeather.Calm,
@@ -44,11 +44,11 @@ public static class AmqpScenario
         var trims = seed % 3 == 0;
         var ordered = new AmqpLedger(world, "ordered") { Weather = weather, IsOrdered = true };
         var work = new AmqpLedger(world, "work") { Weather = weather, Topic = seed % 5 == 3 ? ForeignTopic : "work-queue" };
-        NodeProbe probe = mistake switch
+        NodeProbe probe = bug switch
         {
             null => new(),
             LeaseBug => new() { Replication = context => context with { Rules = new RenewsOnArrival() } },
-            _ => new() { Amqp = Failpoints[mistake] },
+            _ => new() { Amqp = Failpoints[bug] },
         };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>

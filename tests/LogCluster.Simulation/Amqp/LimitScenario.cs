@@ -19,7 +19,7 @@ public static class LimitScenario
     private const string Watched = "watched";
     private const string Archive = "archive";
 
-    public static IEnumerable<string> Mistakes => Probes.Keys;
+    public static IEnumerable<string> Bugs => Probes.Keys;
 
     internal static Dictionary<string, NodeProbe> Probes { get; } =
         new(StringComparer.Ordinal)
@@ -37,10 +37,10 @@ public static class LimitScenario
             ["doubles-dead-letters-at-a-fail-over"] = new() { Amqp = new() { RepeatsDeadLettersIdempotently = false } },
         };
 
-    /// <param name="mistake">A name from <see cref="Mistakes"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="Bugs"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var weather = (seed % 5) switch
         {
             0 or 2 => AmqpWeather.Calm,
@@ -53,7 +53,7 @@ public static class LimitScenario
         if (!clocksJump)
             queues.Add(new("later") { IsDelayedExchange = true });
         var histories = queues.ConvertAll(queue => new QueueHistory(queue, weather) { ClocksAgree = !clocksJump });
-        var probe = mistake is null ? new() : Probes[mistake];
+        var probe = bug is null ? new() : Probes[bug];
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims: seed % 3 == 0, clocksJump);
         var violation = SimulationResult.ViolationOf(seed, () => MessageScenario.Run(workload, new Application(workload, histories)));
         var confirmedCount = histories.Sum(history => history.Messages.Count(message => message.ConfirmedMs is not null));

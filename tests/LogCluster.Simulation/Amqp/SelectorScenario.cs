@@ -24,16 +24,16 @@ public static class SelectorScenario
         ["forgets-group-owners"] = new() { RestoresGroups = false },
     };
 
-    public static IReadOnlyList<string> Mistakes { get; } = [.. Failpoints.Keys];
+    public static IReadOnlyList<string> Bugs { get; } = [.. Failpoints.Keys];
 
-    /// <param name="mistake">A name from <see cref="Mistakes"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="Bugs"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var weather = seed % 5 == 0 ? AmqpWeather.Calm : AmqpWeather.Rough;
         var selected = new AmqpLedger(world, "selected") { Weather = weather };
         var grouped = new AmqpLedger(world, "grouped") { Weather = weather, IsOrdered = true };
-        var probe = new NodeProbe { Amqp = mistake is null ? AmqpFailpoints.None : Failpoints[mistake] };
+        var probe = new NodeProbe { Amqp = bug is null ? AmqpFailpoints.None : Failpoints[bug] };
         var workload = AmqpApplication.CreateCluster(world, probe, weather, trims: seed % 3 == 0, clocksJump: true);
         var violation = SimulationResult.ViolationOf(seed, () =>
             MessageScenario.Run(workload, new Application(workload, selected, grouped, priorityMax: seed % 4 == 0 ? 0 : 9))

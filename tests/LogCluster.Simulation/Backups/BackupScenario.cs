@@ -26,16 +26,16 @@ public static class BackupScenario
         ["leaves-transactions-open"] = new() { AbortsOpenTransactions = false },
     };
 
-    public static IEnumerable<string> Mistakes => All.Keys;
+    public static IEnumerable<string> Bugs => All.Keys;
 
-    /// <param name="mistake">One of <see cref="Mistakes"/>; null injects none.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">One of <see cref="Bugs"/>; null injects none.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
         var (source, target) = (
             new SimulatedWorld(seed) { KeepTrace = keepTrace },
             new SimulatedWorld(seed + 1_000_000) { KeepTrace = keepTrace }
         );
-        var (failpoints, ledger) = (mistake is null ? BackupFailpoints.None : All[mistake], new BackupLedger());
+        var (failpoints, ledger) = (bug is null ? BackupFailpoints.None : All[bug], new BackupLedger());
         var violation = SimulationResult.ViolationOf(seed, () =>
         {
             BackUp(ClusterIn(source, failpoints), ledger);

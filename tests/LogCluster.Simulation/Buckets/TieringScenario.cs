@@ -1,7 +1,7 @@
 using LogCluster.Broker.Parts;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Simulation.Transactions;
 using LogCluster.Storage.Checkpoints;
@@ -19,33 +19,33 @@ public static class TieringScenario
     private const int TransactionOdds = 4;
 
     /// <summary>A bug has a plan in which it has consequences, or else runs in the seeds with transactions.</summary>
-    private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, ClusterBug> All = new(StringComparer.Ordinal)
     {
         ["counts-unfinished-copies"] = OfRules(new CountsUnfinishedCopies()).Under(ClusterFault.BucketTrouble),
         ["ignores-the-epochs-of-segments"] = OfRules(new IgnoresEpochs()) with { Plan = ClusterPlan.WithUncleanElections },
         ["list-of-segments-not-flushed"] = new()
         {
-            OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, IsListOfSegments)),
+            OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, IsListOfSegments)),
             Plan = random => ClusterPlan.WithJournal(random) with { Faults = [ClusterFault.PowerLossOfAll] },
         },
         ["misses-aborts-in-later-segments"] = OfRules(new SeeksAbortsInOneSegment()),
         ["sweeps-before-the-puts-have-ended"] = OfRules(new SweepsAtOnce()).Under(ClusterFault.BucketTrouble),
     };
 
-    public static IEnumerable<string> Mistakes => All.Keys;
+    public static IEnumerable<string> Bugs => All.Keys;
 
-    /// <param name="mistake">One of <see cref="Mistakes"/>; null injects none.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
-        mistake is null ? Run(seed, PlanCluster, ClusterMistake.None, keepTrace) : Run(seed, All[mistake].Plan, All[mistake], keepTrace);
+    /// <param name="bug">One of <see cref="Bugs"/>; null injects none.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
+        bug is null ? Run(seed, PlanCluster, ClusterBug.None, keepTrace) : Run(seed, All[bug].Plan, All[bug], keepTrace);
 
     /// <summary>Runs a seed like one with this bug, but without it. If that fails too, the seed has caught something else.</summary>
-    public static SimulationResult RunWithout(int seed, string mistake) =>
-        Run(seed, All[mistake].Plan, ClusterMistake.None, keepTrace: false);
+    public static SimulationResult RunWithout(int seed, string bug) =>
+        Run(seed, All[bug].Plan, ClusterBug.None, keepTrace: false);
 
-    private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, ClusterMistake mistake, bool keepTrace) =>
+    private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, ClusterBug bug, bool keepTrace) =>
         seed % TransactionOdds == 0
-            ? TransactionScenario.Run(seed, PlanTransactions, mistake, ReferenceEquals(mistake, ClusterMistake.None), keepTrace)
-            : ClusterScenario.Run(seed, random => Tiered(plan(random), random), mistake, keepTrace);
+            ? TransactionScenario.Run(seed, PlanTransactions, bug, ReferenceEquals(bug, ClusterBug.None), keepTrace)
+            : ClusterScenario.Run(seed, random => Tiered(plan(random), random), bug, keepTrace);
 
     private static bool IsListOfSegments(string path) => path.Contains(SystemTopic.RemoteLogMetadata.Name, StringComparison.Ordinal);
 
@@ -84,7 +84,7 @@ public static class TieringScenario
             ],
         };
 
-    private static ClusterMistake OfRules(TieringRules rules) =>
+    private static ClusterBug OfRules(TieringRules rules) =>
         new() { Probe = _ => new NodeProbe { Tiering = rules } };
 
     private sealed class CountsUnfinishedCopies : TieringRules

@@ -33,7 +33,7 @@ public sealed class ClockScenario
         for (var id = 1; id <= roles.Length; id++)
         {
             var config = ClusterNodes.Config(id, roles[id - 1], ClusterNodes.Voters(roles), settings);
-            _nodes.Add(new(world, ClusterNodes.NameOf(id), config, mistake: null) { Probe = new() { TrustsOwnClock = hasBug } });
+            _nodes.Add(new(world, ClusterNodes.NameOf(id), config, bug: null) { Probe = new() { TrustsOwnClock = hasBug } });
         }
     }
 

@@ -1,5 +1,5 @@
 using LogCluster.Simulation.Buckets;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 
 namespace LogCluster.Simulation.Clusters;

@@ -29,34 +29,34 @@ public static class ClusterScenario
         ClusterFault.KillMinority,
     ];
 
-    /// <param name="mistake">A name from <see cref="ClusterMistakeList"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, ClusterMistakeList.Find(mistake).Plan, mistake, keepTrace);
+    /// <param name="bug">A name from <see cref="ClusterBugList"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, ClusterBugList.Find(bug).Plan, bug, keepTrace);
 
     /// <summary>Runs a seed like one with this bug, but without it. If that fails too, the seed has caught something else.</summary>
-    public static SimulationResult RunWithout(int seed, string mistake) =>
-        Run(seed, ClusterMistakeList.Find(mistake).Plan, ClusterMistake.None, keepTrace: false);
+    public static SimulationResult RunWithout(int seed, string bug) =>
+        Run(seed, ClusterBugList.Find(bug).Plan, ClusterBug.None, keepTrace: false);
 
     /// <summary>Runs a cluster in which only the journals keep records from being lost with the power.</summary>
-    public static SimulationResult RunWithJournal(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, ClusterPlan.WithJournal, mistake, keepTrace);
+    public static SimulationResult RunWithJournal(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.WithJournal, bug, keepTrace);
 
     /// <summary>Runs a cluster whose partitions come, go and move all the time.</summary>
-    public static SimulationResult RunWithReassignments(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, ClusterPlan.WithReassignments, mistake, keepTrace);
+    public static SimulationResult RunWithReassignments(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.WithReassignments, bug, keepTrace);
 
     /// <summary>Runs a cluster in which many partitions have no leader while a broker is away.</summary>
-    public static SimulationResult RunUnreplicated(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, ClusterPlan.Unreplicated, mistake, keepTrace);
+    public static SimulationResult RunUnreplicated(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, ClusterPlan.Unreplicated, bug, keepTrace);
 
-    private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? mistake, bool keepTrace) =>
-        Run(seed, plan, ClusterMistakeList.Find(mistake), keepTrace);
+    private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, string? bug, bool keepTrace) =>
+        Run(seed, plan, ClusterBugList.Find(bug), keepTrace);
 
-    internal static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, ClusterMistake mistake, bool keepTrace)
+    internal static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, ClusterBug bug, bool keepTrace)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = ReferenceEquals(mistake, ClusterMistake.None) };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = ReferenceEquals(bug, ClusterBug.None) };
         var history = new ClusterHistory(world);
-        var cluster = new SimulatedCluster(world, history, plan(world.Random), mistake);
+        var cluster = new SimulatedCluster(world, history, plan(world.Random), bug);
         var workload = new ClusterWorkload(
             cluster,
             new Workload(world, history, cluster.Addresses)

@@ -3,7 +3,7 @@ using LogCluster.Core;
 using LogCluster.Metadata.Images;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Disk;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Storage.Checkpoints;
 

@@ -12,7 +12,7 @@ internal sealed class SimulatedCluster
 
     private readonly SortedDictionary<int, SimulatedBroker> _nodes = [];
 
-    public SimulatedCluster(SimulatedWorld world, ClusterHistory history, ClusterPlan plan, ClusterMistake mistake)
+    public SimulatedCluster(SimulatedWorld world, ClusterHistory history, ClusterPlan plan, ClusterBug bug)
     {
         World = world;
         Plan = plan;
@@ -28,7 +28,7 @@ internal sealed class SimulatedCluster
         Truth.ElectedUnclean = Losses.OnUncleanElection;
         var voters = ClusterNodes.Voters(plan.Roles);
         for (var id = 1; id <= plan.Roles.Count; id++)
-            _nodes[id] = Make(id, voters, mistake);
+            _nodes[id] = Make(id, voters, bug);
     }
 
     public SimulatedWorld World { get; }
@@ -51,16 +51,16 @@ internal sealed class SimulatedCluster
 
     public IReadOnlyList<PeerAddress> Addresses => [.. Ids.Select(AddressOf)];
 
-    private SimulatedBroker Make(int id, string voters, ClusterMistake mistake)
+    private SimulatedBroker Make(int id, string voters, ClusterBug bug)
     {
         var config = ClusterNodes.Config(
             id,
             Plan.Roles[id - 1],
             voters,
-            [.. SimulatedBroker.ShortIntervals, .. Plan.Settings, .. mistake.Settings]
+            [.. SimulatedBroker.ShortIntervals, .. Plan.Settings, .. bug.Settings]
         );
-        var probe = mistake.Probe(id);
-        return new SimulatedBroker(World, ClusterNodes.NameOf(id), config, mistake.OnDisk?.Invoke())
+        var probe = bug.Probe(id);
+        return new SimulatedBroker(World, ClusterNodes.NameOf(id), config, bug.OnDisk?.Invoke())
         {
             Probe = probe with
             {

@@ -22,20 +22,20 @@ public static class ConsumerScenario
     private static readonly TimeSpan WorkMax = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan ConvergenceMax = TimeSpan.FromSeconds(90);
 
-    /// <param name="mistake">A name from <see cref="InjectedMemberBugs"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, mistake, keepTrace, hasGateways: false);
+    /// <param name="bug">A name from <see cref="InjectedMemberBugs"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, bug, keepTrace, hasGateways: false);
 
-    internal static SimulationResult Run(int seed, string? mistake, bool keepTrace, bool hasGateways)
+    internal static SimulationResult Run(int seed, string? bug, bool keepTrace, bool hasGateways)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var (history, ledger) = (new ClusterHistory(world), new OwnershipLedger(world));
         var memberCount = seed % LargeGroupSeed == 0 ? 100 : world.Random.Next(3, 7);
         var cluster = new SimulatedCluster(
             world,
             history,
             PlanOf(world.Random, memberCount, hasGateways),
-            InjectedMemberBugs.Find(mistake)
+            InjectedMemberBugs.Find(bug)
         );
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, ledger, memberCount));

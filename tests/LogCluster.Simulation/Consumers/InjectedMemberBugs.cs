@@ -25,9 +25,9 @@ public static class InjectedMemberBugs
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static ClusterMistake Find(string? name) =>
+    internal static ClusterBug Find(string? name) =>
         name is null
-            ? ClusterMistake.None
+            ? ClusterBug.None
             : new() { Probe = _ => new() { Groups = settings => settings with { MemberRules = All[name] } } };
 
     private sealed class AssignsOwned : MemberRules

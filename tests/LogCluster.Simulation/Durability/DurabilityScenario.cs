@@ -1,7 +1,7 @@
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Clients;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Storage.Checkpoints;
 
@@ -20,13 +20,13 @@ public static class DurabilityScenario
     /// <summary>Time for the cleaner and the scrubber to meet damage before a reader does.</summary>
     private const int SettleMsMax = 2_000;
 
-    /// <param name="mistake">A name from <see cref="DurabilityMistakeList"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="DurabilityBugList"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var history = new ClusterHistory(world);
         var plan = DurabilityPlan.Of(world.Random, nodes: seed % DurabilityPlan.ClusterOneIn == 0 ? 3 : 1);
-        var cluster = new SimulatedCluster(world, history, plan.Cluster, DurabilityMistakeList.Find(mistake));
+        var cluster = new SimulatedCluster(world, history, plan.Cluster, DurabilityBugList.Find(bug));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new KeyLedger(history), plan));
         return new SimulationResult(

@@ -21,14 +21,14 @@ public static class ExchangeScenario
     private const int CheckIntervalMs = 4_000;
     private const int BacklogSize = 150;
 
-    /// <param name="mistake">A name from <see cref="InjectedExchangeBugs"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="InjectedExchangeBugs"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var ledger = new ExchangeLedger(world, skewMs: world.Random.Next(3) == 0 ? 1_500 : 0);
         var workload = MessageScenario.Create(
             world,
-            new() { Exchanges = InjectedExchangeBugs.Find(mistake) },
+            new() { Exchanges = InjectedExchangeBugs.Find(bug) },
             ["plain", "compacted", "dead", "checks", "source", "copies"],
             excluded: [ClusterFault.ClockJump],
             ("log.retention.check.interval.ms", "1000"),

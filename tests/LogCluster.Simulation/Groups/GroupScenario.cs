@@ -28,13 +28,13 @@ public static class GroupScenario
     /// <summary>In one of so many seeds, the clock runs on at the end, until offsets expire.</summary>
     private const int ExpiryOdds = 3;
 
-    /// <param name="mistake">A name from <see cref="GroupMistakeList"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="GroupBugList"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var history = new ClusterHistory(world);
         var groups = new List<GroupHistory>();
-        var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, groups, GroupMistakeList.Find(mistake)));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, groups, GroupBugList.Find(bug)));
         return new SimulationResult(
             seed,
             violation,
@@ -46,15 +46,15 @@ public static class GroupScenario
         );
     }
 
-    private static void Run(SimulatedWorld world, ClusterHistory history, List<GroupHistory> groups, GroupMistake? mistake)
+    private static void Run(SimulatedWorld world, ClusterHistory history, List<GroupHistory> groups, GroupBug? bug)
     {
-        var plan = GroupPlan.Of(world.Random, mayLosePower: mistake is null);
+        var plan = GroupPlan.Of(world.Random, mayLosePower: bug is null);
         var flush = plan.FlushesCommits ? "1" : $"{long.MaxValue}";
         var broker = SimulatedBroker.Standalone(
             world,
             history,
-            mistake?.OnDisk?.Invoke(),
-            mistake?.Probe,
+            bug?.OnDisk?.Invoke(),
+            bug?.Probe,
             ("log.flush.interval.messages", flush),
             ("offsets.topic.num.partitions", "3"),
             ("offsets.retention.minutes", $"{(int)Retention.TotalMinutes}"),

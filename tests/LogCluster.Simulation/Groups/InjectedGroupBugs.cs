@@ -23,7 +23,7 @@ internal static class InjectedGroupBugs
         ("groups-with-members-deleted", new DeletesAnyGroup()),
         ("offsets-that-are-read-from-deleted", new DeletesAnyOffset()),
         ("offsets-that-are-read-from-expire", new ExpiresAnyOffset()),
-        ("offsets-expire-too-soon", new MistakesMinutesForSeconds()),
+        ("offsets-expire-too-soon", new ConfusesMinutesWithSeconds()),
         ("offsets-never-expire", new NeverExpires()),
         ("offsets-of-every-topic-go-with-one", new DeletesOffsetsOfAll()),
     ];
@@ -83,7 +83,7 @@ internal static class InjectedGroupBugs
         public override bool MayExpire(bool isSubscribed) => true;
     }
 
-    private sealed class MistakesMinutesForSeconds : GroupRules
+    private sealed class ConfusesMinutesWithSeconds : GroupRules
     {
         public override long RetentionMs(long configuredMs) => configuredMs / SecondsPerMinute;
     }

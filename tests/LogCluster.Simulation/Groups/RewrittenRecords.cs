@@ -1,6 +1,6 @@
 using LogCluster.Records;
 using LogCluster.Simulation.Disk;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Storage.Disk;
 
@@ -10,7 +10,7 @@ namespace LogCluster.Simulation.Groups;
 /// The log of a coordinator that appends wrong records. Before a start, it rewrites each record in the last segments of
 /// <c>__consumer_offsets</c>. Null omits a record and leaves a gap at its offset.
 /// </summary>
-internal sealed class RewrittenRecords(RewrittenRecords.Rewrite rewrite) : Mistake
+internal sealed class RewrittenRecords(RewrittenRecords.Rewrite rewrite) : StorageBug
 {
     /// <param name="key">Null for a record without a key.</param>
     /// <param name="value">Null for a tombstone.</param>
@@ -59,7 +59,7 @@ internal sealed class RewrittenRecords(RewrittenRecords.Rewrite rewrite) : Mista
 }
 
 /// <summary>The coordinator responds before it appends, so a crash loses the last batch of each partition.</summary>
-internal sealed class LostLastBatches : Mistake
+internal sealed class LostLastBatches : StorageBug
 {
     public override void BeforeStart(SimulatedDisk disk)
     {

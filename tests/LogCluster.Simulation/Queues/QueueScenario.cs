@@ -3,7 +3,7 @@ using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Records;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Storage.Disk;
 
@@ -19,20 +19,20 @@ public static class QueueScenario
     internal const string Topic = "jobs";
     private const string DeadLetters = "dlq.jobs";
 
-    /// <param name="mistake">A name from <see cref="InjectedQueueBugs"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, mistake, keepTrace, hasGateways: false);
+    /// <param name="bug">A name from <see cref="InjectedQueueBugs"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, bug, keepTrace, hasGateways: false);
 
-    internal static SimulationResult Run(int seed, string? mistake, bool keepTrace, bool hasGateways)
+    internal static SimulationResult Run(int seed, string? bug, bool keepTrace, bool hasGateways)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var ledger = new QueueLedger(world, ordersByKey: world.Random.Next(2) == 0, backoffMs: world.Random.Next(3) * 600)
         {
             HasFlawlessWorkers = seed % 3 == 0,
         };
         var workload = MessageScenario.Create(
             world,
-            new() { Queues = InjectedQueueBugs.Find(mistake) },
+            new() { Queues = InjectedQueueBugs.Find(bug) },
             [Topic, DeadLetters],
             // A broker cannot tell a worker that the network cuts off from one that fails.
             excluded: ledger.HasFlawlessWorkers ? [ClusterFault.BadNetwork, ClusterFault.BrokenConnections] : [],

@@ -49,7 +49,7 @@ internal sealed class QuorumMachine
         Node = new RaftNode(
             Key,
             _world.Options,
-            _world.Mistake.Rules,
+            _world.Bug.Rules,
             Disk.Election,
             Disk.Outline(),
             Disk.Voters(),
@@ -66,7 +66,7 @@ internal sealed class QuorumMachine
             return;
         _world.Trace($"{Key} crashes");
         Node = null;
-        if (_world.Mistake.ForgetsElectionState)
+        if (_world.Bug.ForgetsElectionState)
             Disk.Election = _durableElection with { VotedFor = NodeId.None, VotedForDirectory = Uuid.Zero, Leader = NodeId.None };
         Disk.LoseUnflushed();
     }
@@ -208,7 +208,7 @@ internal sealed class QuorumMachine
     {
         if (!node.IsLeader)
         {
-            var flushed = _world.Mistake.SkipsFlushes ? Disk.EndOffset : Disk.Flush();
+            var flushed = _world.Bug.SkipsFlushes ? Disk.EndOffset : Disk.Flush();
             node.OnFlushed(flushed, _world.NowMs);
             return;
         }

@@ -17,10 +17,10 @@ public static class QuorumScenario
     /// <summary>Time after the repair: for fetch timeouts, a few lost elections, and snapshots for replicas that are far behind.</summary>
     private const int ProgressMsMax = 20_000;
 
-    /// <param name="mistake">A name from <see cref="QuorumMistakeList"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false)
+    /// <param name="bug">A name from <see cref="QuorumBugList"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false)
     {
-        var world = new QuorumWorld(seed, QuorumMistakeList.Find(mistake), keepTrace);
+        var world = new QuorumWorld(seed, QuorumBugList.Find(bug), keepTrace);
         string? violation = null;
         try
         {

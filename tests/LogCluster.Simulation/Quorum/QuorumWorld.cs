@@ -18,15 +18,15 @@ internal sealed class QuorumWorld
     private readonly bool _keepTrace;
     private long _order;
 
-    public QuorumWorld(int seed, QuorumMistake mistake, bool keepTrace)
+    public QuorumWorld(int seed, QuorumBug bug, bool keepTrace)
     {
-        (Random, Mistake, _keepTrace) = (new Random(seed), mistake, keepTrace);
+        (Random, Bug, _keepTrace) = (new Random(seed), bug, keepTrace);
         RecordsPerFetchMax = Random.Next(1, 9);
     }
 
     public Random Random { get; }
 
-    public QuorumMistake Mistake { get; }
+    public QuorumBug Bug { get; }
 
     public int RecordsPerFetchMax { get; }
 

@@ -11,9 +11,9 @@ public static class GatewayScenario
     public static SimulationResult Run(int seed, bool keepTrace = false) =>
         (seed % 4) switch
         {
-            1 => ConsumerScenario.Run(seed, mistake: null, keepTrace, hasGateways: true),
-            2 => QueueScenario.Run(seed, mistake: null, keepTrace, hasGateways: true),
-            _ => TransactionScenario.Run(seed, PlanOf, ClusterMistake.None, checksReloads: false, keepTrace),
+            1 => ConsumerScenario.Run(seed, bug: null, keepTrace, hasGateways: true),
+            2 => QueueScenario.Run(seed, bug: null, keepTrace, hasGateways: true),
+            _ => TransactionScenario.Run(seed, PlanOf, ClusterBug.None, checksReloads: false, keepTrace),
         };
 
     private static TransactionPlan PlanOf(Random random)

@@ -7,7 +7,7 @@ using LogCluster.Simulation.Consumers;
 using LogCluster.Simulation.Durability;
 using LogCluster.Simulation.Exchanges;
 using LogCluster.Simulation.Groups;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Outages;
 using LogCluster.Simulation.Queues;
 using LogCluster.Simulation.Quorum;
@@ -17,38 +17,38 @@ using LogCluster.Simulation.Transactions;
 namespace LogCluster.Simulation.Scenarios;
 
 /// <summary>A scenario that runs a seed, with its name and the names of the bugs that can be injected into it.</summary>
-public sealed record Scenario(string Name, Func<int, string?, bool, SimulationResult> Run, IReadOnlyList<string> Mistakes)
+public sealed record Scenario(string Name, Func<int, string?, bool, SimulationResult> Run, IReadOnlyList<string> Bugs)
 {
     public static IReadOnlyList<Scenario> All { get; } =
     [
         new(
             "node",
-            (seed, mistake, keepTrace) => SingleNodeScenario.Run(seed, MistakeList.Make(mistake), keepTrace),
-            [.. MistakeList.All.Select(mistake => mistake.Name)]
+            (seed, bug, keepTrace) => SingleNodeScenario.Run(seed, StorageBugList.Make(bug), keepTrace),
+            [.. StorageBugList.All.Select(bug => bug.Name)]
         ),
-        new("groups", GroupScenario.Run, [.. GroupMistakeList.Names]),
+        new("groups", GroupScenario.Run, [.. GroupBugList.Names]),
         new("consumers", ConsumerScenario.Run, [.. InjectedMemberBugs.Names]),
         new("queues", QueueScenario.Run, [.. InjectedQueueBugs.Names]),
         new("exchanges", ExchangeScenario.Run, [.. InjectedExchangeBugs.Names]),
-        new("amqp", AmqpScenario.Run, [.. AmqpScenario.Mistakes]),
-        new("amqp-selectors", SelectorScenario.Run, [.. SelectorScenario.Mistakes]),
-        new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Mistakes]),
+        new("amqp", AmqpScenario.Run, [.. AmqpScenario.Bugs]),
+        new("amqp-selectors", SelectorScenario.Run, [.. SelectorScenario.Bugs]),
+        new("amqp-limits", LimitScenario.Run, [.. LimitScenario.Bugs]),
         new("amqp-transactions", BankScenario.Run, [.. BankScenario.Bugs]),
-        new("cluster", ClusterScenario.Run, [.. ClusterMistakeList.Names]),
+        new("cluster", ClusterScenario.Run, [.. ClusterBugList.Names]),
         new("journal", ClusterScenario.RunWithJournal, ["counts-records-before-the-journal-is-flushed"]),
         new("reassignments", ClusterScenario.RunWithReassignments, []),
         new("unreplicated", ClusterScenario.RunUnreplicated, []),
         new("network", (seed, _, keepTrace) => NetworkScenario.Run(seed, keepTrace), []),
         new("gateway", (seed, _, keepTrace) => GatewayScenario.Run(seed, keepTrace), []),
-        new("transactions", TransactionScenario.Run, [.. TransactionMistakeList.Names]),
+        new("transactions", TransactionScenario.Run, [.. TransactionBugList.Names]),
         new("power", PowerFailureScenario.Run, [.. PowerFailureScenario.Bugs]),
-        new("durability", DurabilityScenario.Run, [.. DurabilityMistakeList.Names]),
+        new("durability", DurabilityScenario.Run, [.. DurabilityBugList.Names]),
         new("outages", OutageScenario.Run, [.. OutageScenario.Bugs]),
-        new("tiering", TieringScenario.Run, [.. TieringScenario.Mistakes]),
-        new("backup", BackupScenario.Run, [.. BackupScenario.Mistakes]),
+        new("tiering", TieringScenario.Run, [.. TieringScenario.Bugs]),
+        new("backup", BackupScenario.Run, [.. BackupScenario.Bugs]),
         new("clocks", ClockScenario.Run, [ClockScenario.Bug]),
         new("schemas", SchemaScenario.Run, [.. SchemaScenario.Bugs]),
-        new("quorum", QuorumScenario.Run, [.. QuorumMistakeList.Names]),
+        new("quorum", QuorumScenario.Run, [.. QuorumBugList.Names]),
     ];
 
     public static Scenario? Find(string name) => All.FirstOrDefault(scenario => scenario.Name == name);

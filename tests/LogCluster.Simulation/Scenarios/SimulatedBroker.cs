@@ -8,7 +8,7 @@ using LogCluster.Node.Runtime;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Disk;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Reloads;
 using LogCluster.Storage;
 using Microsoft.Extensions.Logging;
@@ -17,7 +17,7 @@ namespace LogCluster.Simulation.Scenarios;
 
 /// <summary>The real broker on a simulated machine, which can start, stop and crash many times.</summary>
 #pragma warning disable CA1001 // A crashed process disposes nothing.
-internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeConfig config, Mistake? mistake)
+internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeConfig config, StorageBug? bug)
 #pragma warning restore CA1001
 {
     public const int Port = 9092;
@@ -54,7 +54,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     public static SimulatedBroker Standalone(
         SimulatedWorld world,
         ClusterHistory history,
-        Mistake? mistake,
+        StorageBug? bug,
         NodeProbe? probe = null,
         params (string Key, string Value)[] settings
     ) =>
@@ -70,7 +70,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
                 .. ShortIntervals,
                 .. settings,
             ]),
-            mistake
+            bug
         )
         {
             Probe = probe ?? new NodeProbe(),
@@ -141,10 +141,10 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     /// </summary>
     public Task Launch()
     {
-        PlantMistake();
+        InjectBug();
         if (world.ChecksReloads)
             _reloads ??= new ReloadCheck(world, Machine, () => IsSound ? _node : null);
-        var disk = mistake?.Wrap(Machine.Disk) ?? Machine.Disk;
+        var disk = bug?.Wrap(Machine.Disk) ?? Machine.Disk;
         var life = Machine.Context;
         var node = _node = new BrokerNode(config, disk, Machine.Network, Machine.Time, Machine.Random, _logging)
         {
@@ -220,11 +220,11 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
     }
 
     /// <summary>Turns planned crashes off meanwhile: they are for the start, not for the bug.</summary>
-    private void PlantMistake()
+    private void InjectBug()
     {
         var crashIn = Machine.Disk.Faults.CrashIn;
         Machine.Disk.Faults.CrashIn = 0;
-        mistake?.BeforeStart(Machine.Disk);
+        bug?.BeforeStart(Machine.Disk);
         Machine.Disk.Faults.CrashIn = crashIn;
     }
 

@@ -2,7 +2,7 @@ using LogCluster.Networking;
 using LogCluster.Records;
 using LogCluster.Simulation.Checks;
 using LogCluster.Simulation.Clients;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 
 namespace LogCluster.Simulation.Scenarios;
 
@@ -25,13 +25,13 @@ public static class SingleNodeScenario
         FaultKind.ProcessKill,
     ];
 
-    /// <param name="mistake">A bug to inject into the node; null for none.</param>
+    /// <param name="bug">A bug to inject into the node; null for none.</param>
     /// <param name="keepTrace">Keeps the lines of the trace to print them. The hash covers them in any case.</param>
-    public static SimulationResult Run(int seed, Mistake? mistake = null, bool keepTrace = false)
+    public static SimulationResult Run(int seed, StorageBug? bug = null, bool keepTrace = false)
     {
-        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = mistake is null };
+        var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var history = new ClusterHistory(world);
-        var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, mistake));
+        var violation = SimulationResult.ViolationOf(seed, () => Run(world, history, bug));
         return new SimulationResult(
             seed,
             violation,
@@ -43,12 +43,12 @@ public static class SingleNodeScenario
         );
     }
 
-    private static void Run(SimulatedWorld world, ClusterHistory history, Mistake? mistake)
+    private static void Run(SimulatedWorld world, ClusterHistory history, StorageBug? bug)
     {
         var plan = ScenarioPlan.Of(world.Random);
         foreach (var topic in plan.Topics)
             world.Trace($"plan: {topic}");
-        var broker = SimulatedBroker.Standalone(world, history, mistake);
+        var broker = SimulatedBroker.Standalone(world, history, bug);
         var workload = new Workload(world, history, [new PeerAddress(broker.Machine.Name, SimulatedBroker.Port)]);
         var nemesis = new Nemesis(world, broker, workload, plan);
         world.RunUntil(nemesis.StartBroker(), ProgressMax, "the first start");

@@ -1,6 +1,6 @@
 using LogCluster.Metadata.Controllers;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 
 namespace LogCluster.Simulation.Transactions;
@@ -25,15 +25,15 @@ public static class PowerFailureScenario
         TransactionScenario.Run(
             seed,
             Plan,
-            bug is null ? ClusterMistake.None : DropFlushes(Unflushed[bug]),
+            bug is null ? ClusterBug.None : DropFlushes(Unflushed[bug]),
             checksReloads: bug is null,
             keepTrace
         );
 
-    private static ClusterMistake DropFlushes(SystemTopic topic) =>
+    private static ClusterBug DropFlushes(SystemTopic topic) =>
         new()
         {
-            OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, path => path.Contains(topic.Name, StringComparison.Ordinal))),
+            OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, path => path.Contains(topic.Name, StringComparison.Ordinal))),
         };
 
     private static TransactionPlan Plan(Random random)

@@ -22,14 +22,14 @@ public static class TransactionScenario
     /// <summary>In one of so many seeds, days pass at the end.</summary>
     private const int AgingOdds = 3;
 
-    /// <param name="mistake">A name from <see cref="TransactionMistakeList"/>; null injects no bug.</param>
-    public static SimulationResult Run(int seed, string? mistake = null, bool keepTrace = false) =>
-        Run(seed, TransactionPlan.Of, TransactionMistakeList.Find(mistake), TransactionMistakeList.AllowsReloads(mistake), keepTrace);
+    /// <param name="bug">A name from <see cref="TransactionBugList"/>; null injects no bug.</param>
+    public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
+        Run(seed, TransactionPlan.Of, TransactionBugList.Find(bug), TransactionBugList.AllowsReloads(bug), keepTrace);
 
     internal static SimulationResult Run(
         int seed,
         Func<Random, TransactionPlan> draw,
-        ClusterMistake mistake,
+        ClusterBug bug,
         bool checksReloads,
         bool keepTrace
     )
@@ -37,7 +37,7 @@ public static class TransactionScenario
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = checksReloads };
         var history = new ClusterHistory(world);
         var plan = draw(world.Random);
-        var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, mistake));
+        var cluster = new SimulatedCluster(world, history, plan.Cluster, StartingAt(plan.FirstEpoch, bug));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, new TransactionLedger(history), plan));
         return new SimulationResult(
@@ -51,12 +51,12 @@ public static class TransactionScenario
         );
     }
 
-    private static ClusterMistake StartingAt(short epoch, ClusterMistake mistake) =>
-        mistake with
+    private static ClusterBug StartingAt(short epoch, ClusterBug bug) =>
+        bug with
         {
             Probe = node =>
             {
-                var probe = mistake.Probe(node);
+                var probe = bug.Probe(node);
                 return probe with { Transactions = settings => probe.Transactions(settings) with { FirstEpoch = epoch } };
             },
         };

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using LogCluster.Core;
 using LogCluster.Records;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Transactions;

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using LogCluster.Broker;
 using LogCluster.Metadata.Configuration;
-using LogCluster.MistakenNode;
+using LogCluster.BuggyNode;
 using LogCluster.Networking.Tcp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation.Amqp;
@@ -9,10 +9,10 @@ using LogCluster.Simulation.Clusters;
 using LogCluster.Storage.Disk;
 using Microsoft.Extensions.Logging.Abstractions;
 
-// Runs a real node with a bug, to show that the chaos tests notice it. usage: LogCluster.MistakenNode [--set KEY=VALUE]...
-// CHAOS_MISTAKE names the bug: one of the simulator's for clusters or for limits of queues, one for AMQP below, or
+// Runs a real node with a bug, to show that the chaos tests notice it. usage: LogCluster.BuggyNode [--set KEY=VALUE]...
+// CHAOS_BUG names the bug: one of the simulator's for clusters or for limits of queues, one for AMQP below, or
 // skips-the-flush.
-var mistake = Environment.GetEnvironmentVariable("CHAOS_MISTAKE");
+var bug = Environment.GetEnvironmentVariable("CHAOS_BUG");
 var settings = args.Where(argument => argument != "--set").Select(setting => setting.Split('=', 2));
 if (
     NodeConfig.TryCreate(
@@ -26,7 +26,7 @@ if (
     return 2;
 }
 
-var amqp = mistake switch
+var amqp = bug switch
 {
     "confirms-a-failed-write" => new AmqpFailpoints { ConfirmsOnlyCommitted = false },
     "repeats-a-write-as-a-new-one" => new AmqpFailpoints { RetriesIdempotently = false },
@@ -34,8 +34,8 @@ var amqp = mistake switch
     "forgets-settlements-at-a-fail-over" => new AmqpFailpoints { RepeatsSettlements = false },
     _ => null,
 };
-var queueProbe = amqp is not null ? new() { Amqp = amqp } : LimitScenario.Probes.GetValueOrDefault(mistake ?? "");
-var skipsFlush = mistake == "skips-the-flush";
+var queueProbe = amqp is not null ? new() { Amqp = amqp } : LimitScenario.Probes.GetValueOrDefault(bug ?? "");
+var skipsFlush = bug == "skips-the-flush";
 IDisk disk = skipsFlush ? new SkipsFlush(new PosixDisk()) : new PosixDisk();
 var node = new BrokerNode(
     config,
@@ -47,7 +47,7 @@ var node = new BrokerNode(
     null
 )
 {
-    Probe = queueProbe ?? ClusterMistakeList.Find(skipsFlush ? null : mistake).Probe(config.NodeId.Value),
+    Probe = queueProbe ?? ClusterBugList.Find(skipsFlush ? null : bug).Probe(config.NodeId.Value),
 };
 
 // Without a clean stop every trial would fail, whether it notices the bug or not.
@@ -59,7 +59,7 @@ using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal
 });
 await node.StartAsync(Environment.CurrentDirectory);
 Console.WriteLine(
-    $"A node with the mistake {mistake} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}"
+    $"A node with the bug {bug} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}"
 );
 if (await Task.WhenAny(node.Failed, stop.Task) != stop.Task)
     return 1;

@@ -1,10 +1,10 @@
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>A bug between the node and its disk.</summary>
-internal sealed class DiskMistake(Func<IDisk, DiskDecorator> wrap) : Mistake
+internal sealed class DiskBug(Func<IDisk, DiskDecorator> wrap) : StorageBug
 {
     public override IDisk Wrap(SimulatedDisk disk) => wrap(disk);
 }

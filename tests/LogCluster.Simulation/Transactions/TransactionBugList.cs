@@ -4,7 +4,7 @@ using LogCluster.Coordinators.Transactions;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
 using LogCluster.Simulation.Clusters;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.StateMachines;
 using LogCluster.Storage.Disk;
 
@@ -13,9 +13,9 @@ namespace LogCluster.Simulation.Transactions;
 /// <summary>
 /// All bugs that can be injected into nodes with transactions, by name. A test asserts that the simulator catches each.
 /// </summary>
-public static class TransactionMistakeList
+public static class TransactionBugList
 {
-    private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, ClusterBug> All = new(StringComparer.Ordinal)
     {
         ["epoch-not-checked"] = OfRules(new AcceptsAnyEpoch()),
         ["next-transaction-begins-while-the-last-one-ends"] = OfRules(new BeginsAtOnce()),
@@ -33,10 +33,10 @@ public static class TransactionMistakeList
         ["replaced-epoch-not-stored"] = OfRules(new ForgetsReplacedEpoch()),
         ["last-epoch-exceeded"] = OfRules(new NeverExhausted()),
         ["next-coordinator-sends-no-markers"] = OfRules(new SendsMarkersOnce()),
-        ["read-committed-reads-open-transactions"] = ClusterMistake.OfRules(new ReadsToHighWatermark()),
+        ["read-committed-reads-open-transactions"] = ClusterBug.OfRules(new ReadsToHighWatermark()),
         ["offsets-of-an-earlier-generation-accepted"] = OfGroups(new AcceptsAnyGeneration()),
         ["offsets-of-open-transactions-expire"] = OfGroups(new ExpiresPendingOffsets()),
-        ["offsets-and-markers-answered-before-the-high-watermark"] = ClusterMistake.OfHost(new RespondsBeforeCommit()),
+        ["offsets-and-markers-answered-before-the-high-watermark"] = ClusterBug.OfHost(new RespondsBeforeCommit()),
         ["coordinator-answers-before-the-high-watermark"] = OfSettings(settings =>
             settings with
             {
@@ -60,21 +60,21 @@ public static class TransactionMistakeList
     /// <summary>True without a bug, and for those that the comparison of loaded and live state has to catch.</summary>
     public static bool AllowsReloads(string? name) => name is null || name.StartsWith("loaded-", StringComparison.Ordinal);
 
-    internal static ClusterMistake Find(string? name) =>
-        name is null ? ClusterMistake.None
-        : All.TryGetValue(name, out var mistake) ? mistake
-        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static ClusterBug Find(string? name) =>
+        name is null ? ClusterBug.None
+        : All.TryGetValue(name, out var bug) ? bug
+        : throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
-    private static ClusterMistake OfRules(TransactionRules rules) =>
+    private static ClusterBug OfRules(TransactionRules rules) =>
         OfSettings(settings => settings with { Rules = rules });
 
-    private static ClusterMistake OfGroups(GroupRules rules) =>
+    private static ClusterBug OfGroups(GroupRules rules) =>
         new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
-    private static ClusterMistake OfSettings(Func<TransactionSettings, TransactionSettings> change) =>
+    private static ClusterBug OfSettings(Func<TransactionSettings, TransactionSettings> change) =>
         new() { Probe = _ => new NodeProbe { Transactions = change } };
 
-    private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
+    private static ClusterBug OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskBug(wrap) };
 
     private sealed class SendsFirstMarker(IMarkerSender sender) : IMarkerSender
     {

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>
 /// Index entries point too far ahead: an entry of an offset index has the position of the next one, and an entry of a time index has a

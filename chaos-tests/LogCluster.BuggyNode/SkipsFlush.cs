@@ -1,7 +1,7 @@
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.MistakenNode;
+namespace LogCluster.BuggyNode;
 
 /// <summary>Says that segments are durable although they were never flushed.</summary>
 internal sealed class SkipsFlush(IDisk disk) : DiskDecorator(disk)

@@ -1,7 +1,7 @@
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>
 /// Each append to a log stays in memory until the next one, although it is acknowledged. So it is lost when the process dies.

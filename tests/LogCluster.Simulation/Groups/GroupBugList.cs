@@ -1,25 +1,25 @@
 using System.Buffers.Binary;
 using LogCluster.Broker.Parts;
 using LogCluster.Coordinators.Groups;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.StateMachines;
 using LogCluster.Storage.Disk;
 
 namespace LogCluster.Simulation.Groups;
 
 /// <summary>All bugs that can be injected into a node with groups, by name. A test asserts that the simulator catches each.</summary>
-public static class GroupMistakeList
+public static class GroupBugList
 {
     /// <summary>The offset follows the version in an OffsetCommit value.</summary>
     private const int OffsetAt = sizeof(short);
 
-    private static readonly SortedDictionary<string, GroupMistake> All = new(
-        InjectedGroupBugs.All.ToDictionary(mistaken => mistaken.Name, mistaken => GroupMistake.OfRules(mistaken.Rules)),
+    private static readonly SortedDictionary<string, GroupBug> All = new(
+        InjectedGroupBugs.All.ToDictionary(buggy => buggy.Name, buggy => GroupBug.OfRules(buggy.Rules)),
         StringComparer.Ordinal
     )
     {
         ["answers-before-the-append"] = new() { OnDisk = () => new LostLastBatches() },
-        ["host-leads-before-it-knows-the-log"] = GroupMistake.OfHost(new SkipsReplay()),
+        ["host-leads-before-it-knows-the-log"] = GroupBug.OfHost(new SkipsReplay()),
         ["commits-not-written"] = Rewriting((key, value) => IsCommit(key) ? null : (key, value)),
         ["groups-not-written"] = Rewriting((key, value) => IsCommit(key) ? (key, value) : null),
         ["commits-of-one-partition-not-written"] = Rewriting((key, value) => IsCommit(key) && key![^1] == 1 ? null : (key, value)),
@@ -37,10 +37,10 @@ public static class GroupMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static GroupMistake? Find(string? name) =>
+    internal static GroupBug? Find(string? name) =>
         name is null ? null
-        : All.TryGetValue(name, out var mistake) ? mistake
-        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+        : All.TryGetValue(name, out var bug) ? bug
+        : throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
     private sealed class SkipsReplay : HostRules
     {
@@ -66,23 +66,23 @@ public static class GroupMistakeList
         return changed;
     }
 
-    private static GroupMistake Rewriting(RewrittenRecords.Rewrite rewrite) => new() { OnDisk = () => new RewrittenRecords(rewrite) };
+    private static GroupBug Rewriting(RewrittenRecords.Rewrite rewrite) => new() { OnDisk = () => new RewrittenRecords(rewrite) };
 
-    private static GroupMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
+    private static GroupBug OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskBug(wrap) };
 }
 
 /// <summary>
 /// A bug in a node with groups: a wrong rule of its coordinator or of the host that runs it, or files that a bug would have left.
 /// </summary>
-internal sealed record GroupMistake
+internal sealed record GroupBug
 {
-    public Func<Mistake>? OnDisk { get; init; }
+    public Func<StorageBug>? OnDisk { get; init; }
 
     public NodeProbe Probe { get; init; } = new();
 
-    public static GroupMistake OfRules(GroupRules rules) =>
+    public static GroupBug OfRules(GroupRules rules) =>
         new() { Probe = new NodeProbe { Groups = settings => settings with { Rules = rules } } };
 
-    public static GroupMistake OfHost(HostRules rules) =>
+    public static GroupBug OfHost(HostRules rules) =>
         new() { Probe = new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
 }

@@ -5,13 +5,13 @@ using LogCluster.Records;
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>
 /// After a crash, recovery uses a producer snapshot that is newer than the log: it has the last batch of each producer, including lost
 /// ones. The snapshot is at the last segment, where recovery starts to read.
 /// </summary>
-internal sealed class SnapshotFromAfterTail : Mistake
+internal sealed class SnapshotFromAfterTail : StorageBug
 {
     private const short SnapshotVersion = 1;
     private const int CrcAt = 2;
@@ -69,12 +69,12 @@ internal sealed class SnapshotFromAfterTail : Mistake
         producers[batch.ProducerId] = batch;
     }
 
-    private sealed class Observer(IDisk disk, SnapshotFromAfterTail mistake) : DiskDecorator(disk)
+    private sealed class Observer(IDisk disk, SnapshotFromAfterTail bug) : DiskDecorator(disk)
     {
         protected override void Write(string path, IDiskFile file, long offset, ReadOnlySpan<byte> source)
         {
             if (DataFiles.IsLog(path) && RecordBatchHeader.TryRead(source, out var batch) == BatchReadStatus.Complete)
-                mistake.OnWritten(Path.GetDirectoryName(path)!, batch);
+                bug.OnWritten(Path.GetDirectoryName(path)!, batch);
             file.Write(offset, source);
         }
     }

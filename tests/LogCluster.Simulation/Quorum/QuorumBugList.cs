@@ -5,9 +5,9 @@ using LogCluster.Replication.Voters;
 namespace LogCluster.Simulation.Quorum;
 
 /// <summary>All bugs that can be injected into a quorum, by name. A test asserts that the simulator catches each.</summary>
-public static class QuorumMistakeList
+public static class QuorumBugList
 {
-    private static readonly SortedDictionary<string, QuorumMistake> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, QuorumBug> All = new(StringComparer.Ordinal)
     {
         ["votes-twice-in-an-epoch"] = new(new VotesTwice()),
         ["forgets-its-vote"] = new(QuorumRules.Default) { ForgetsElectionState = true },
@@ -27,10 +27,10 @@ public static class QuorumMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static QuorumMistake Find(string? name) =>
-        name is null ? QuorumMistake.None
-        : All.TryGetValue(name, out var mistake) ? mistake
-        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static QuorumBug Find(string? name) =>
+        name is null ? QuorumBug.None
+        : All.TryGetValue(name, out var bug) ? bug
+        : throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
     private sealed class VotesTwice : QuorumRules
     {
@@ -95,9 +95,9 @@ public static class QuorumMistakeList
 }
 
 /// <summary>A bug in every replica of a quorum: wrong rules, or a driver that does not execute all outputs.</summary>
-internal sealed record QuorumMistake(QuorumRules Rules)
+internal sealed record QuorumBug(QuorumRules Rules)
 {
-    public static QuorumMistake None { get; } = new(QuorumRules.Default);
+    public static QuorumBug None { get; } = new(QuorumRules.Default);
 
     /// <summary>A crash loses the vote and the epoch.</summary>
     public bool ForgetsElectionState { get; init; }

@@ -4,7 +4,7 @@ using LogCluster.Simulation.Scenarios;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>Finds the files of a data directory by their names.</summary>
 internal static class DataFiles

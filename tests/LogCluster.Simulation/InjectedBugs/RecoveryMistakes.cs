@@ -6,10 +6,10 @@ using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>The journal keeps only its newest file, although the logs are not flushed.</summary>
-internal sealed class JournalTrimmedTooEarly : Mistake
+internal sealed class JournalTrimmedTooEarly : StorageBug
 {
     public override void BeforeStart(SimulatedDisk disk)
     {
@@ -21,7 +21,7 @@ internal sealed class JournalTrimmedTooEarly : Mistake
 }
 
 /// <summary>Recovery points pass unflushed records, so recovery does not check sealed segments.</summary>
-internal sealed class RecoveryPointTooFar : Mistake
+internal sealed class RecoveryPointTooFar : StorageBug
 {
     public override void BeforeStart(SimulatedDisk disk)
     {
@@ -39,7 +39,7 @@ internal sealed class RecoveryPointTooFar : Mistake
 }
 
 /// <summary>The marker of a clean shutdown also exists after a crash, so the start checks nothing.</summary>
-internal sealed class CleanMarkerLeftBehind : Mistake
+internal sealed class CleanMarkerLeftBehind : StorageBug
 {
     public override void BeforeStart(SimulatedDisk disk)
     {
@@ -52,7 +52,7 @@ internal sealed class CleanMarkerLeftBehind : Mistake
 /// Recovery checks the sizes of batches, but not their checksums. To get this effect, all damaged batches with a valid size get a new
 /// checksum. With <paramref name="onlySealed"/> recovery is right, but old segments are never checked again.
 /// </summary>
-internal sealed class NoCrcCheckInRecovery(bool onlySealed = false) : Mistake
+internal sealed class NoCrcCheckInRecovery(bool onlySealed = false) : StorageBug
 {
     public override void BeforeStart(SimulatedDisk disk)
     {
@@ -74,7 +74,7 @@ internal sealed class NoCrcCheckInRecovery(bool onlySealed = false) : Mistake
 }
 
 /// <summary>A directory on a new disk gets the id of the old one, so the controller counts on empty replicas.</summary>
-internal sealed class NewDiskWithOldId : Mistake
+internal sealed class NewDiskWithOldId : StorageBug
 {
     private const string File = $"{SimulatedBroker.DataDirectory}/{MetaProperties.FileName}";
 

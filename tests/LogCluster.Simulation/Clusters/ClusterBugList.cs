@@ -5,81 +5,81 @@ using LogCluster.Core.Wire;
 using LogCluster.Metadata.Images;
 using LogCluster.Replication;
 using LogCluster.Replication.InSync;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.StateMachines;
 
 namespace LogCluster.Simulation.Clusters;
 
 /// <summary>All bugs that can be injected into a cluster, by name. A test asserts that the simulator catches each.</summary>
-public static class ClusterMistakeList
+public static class ClusterBugList
 {
-    private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, ClusterBug> All = new(StringComparer.Ordinal)
     {
-        ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterMistake
+        ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterBug
             .OfRules(new WaitsForNoReplica())
             .Under(ClusterFault.CutFromNodes),
-        ["acknowledges-with-too-few-in-sync"] = ClusterMistake
+        ["acknowledges-with-too-few-in-sync"] = ClusterBug
             .OfRules(new NeedsOneInSync())
             .Under(ClusterFault.KillOne)
             .With(plan => plan.WithReplicas(2, minInSync: 2)),
-        ["takes-requests-of-any-leader-epoch"] = ClusterMistake.OfRules(new AcceptsAnyEpoch()),
-        ["high-watermark-of-who-is-not-in-sync"] = ClusterMistake
+        ["takes-requests-of-any-leader-epoch"] = ClusterBug.OfRules(new AcceptsAnyEpoch()),
+        ["high-watermark-of-who-is-not-in-sync"] = ClusterBug
             .OfRules(new WaitsForReplicasOutOfSync())
             .Under(ClusterFault.CutFromNodes),
-        ["shrinks-before-the-answer"] = ClusterMistake.OfRules(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
-        ["joins-before-it-has-caught-up"] = ClusterMistake
+        ["shrinks-before-the-answer"] = ClusterBug.OfRules(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
+        ["joins-before-it-has-caught-up"] = ClusterBug
             .OfRules(new JoinsAtOnce())
             .Under(ClusterFault.RollingRestart)
             .With(plan => plan with { MoreSettings = [("replica.fetch.max.bytes", "1")] }),
-        ["no-epoch-check-on-truncation"] = ClusterMistake.OfRules(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
-        ["truncates-nothing"] = ClusterMistake.OfRules(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
-        ["follower-commits-all-that-it-has"] = ClusterMistake
+        ["no-epoch-check-on-truncation"] = ClusterBug.OfRules(new IgnoresEpochs()).Under(ClusterFault.CutFromNodes),
+        ["truncates-nothing"] = ClusterBug.OfRules(new NeverTruncates()).Under(ClusterFault.CutFromNodes),
+        ["follower-commits-all-that-it-has"] = ClusterBug
             .OfRules(new FollowerCommitsAll())
             .Under(ClusterFault.BadNetwork, ClusterFault.OneDirectionCut, ClusterFault.KillLeader)
             .With(plan => plan with { FaultCount = 8, Overlaps = true }),
-        ["no-crc-check-of-old-segments"] = new ClusterMistake { OnDisk = () => new NoCrcCheckInRecovery(onlySealed: true) }.Under(
+        ["no-crc-check-of-old-segments"] = new ClusterBug { OnDisk = () => new NoCrcCheckInRecovery(onlySealed: true) }.Under(
             ClusterFault.BitFlips
         ),
-        ["repairs-only-a-part-of-the-damage"] = ClusterMistake.OfRules(new RepairsNothing()).Under(ClusterFault.BitFlips),
-        ["unclean-replica-elected"] = new ClusterMistake { Settings = [("unclean.leader.election.enable", "true")] }
+        ["repairs-only-a-part-of-the-damage"] = ClusterBug.OfRules(new RepairsNothing()).Under(ClusterFault.BitFlips),
+        ["unclean-replica-elected"] = new ClusterBug { Settings = [("unclean.leader.election.enable", "true")] }
             .Under(ClusterFault.DeathOfTheLastInSync)
             .With(plan => plan.WithReplicas(2, minInSync: 1)),
-        ["producers-forgotten"] = new ClusterMistake
+        ["producers-forgotten"] = new ClusterBug
         {
             Settings = [("producer.id.expiration.ms", "1"), ("producer.id.expiration.check.interval.ms", "1")],
         }.Under(ClusterFault.LeaderToFollowersCut),
         ["leads-on-after-its-epoch"] = new() { Probe = KeepsLeading.ProbeOf },
-        ["commits-of-groups-acknowledged-before-the-high-watermark"] = new ClusterMistake
+        ["commits-of-groups-acknowledged-before-the-high-watermark"] = new ClusterBug
         {
             Probe = _ => new() { CoordinatorLog = log => new CommittedAtOnce(log) },
         }
             .Under(ClusterFault.CutFromNodes)
             .With(plan => plan with { FaultCount = 8 }),
-        ["coordinator-answers-on-after-it-led"] = new ClusterMistake
+        ["coordinator-answers-on-after-it-led"] = new ClusterBug
         {
             Probe = node => new() { Coordinated = KeepsLeading.ProbeOf(node).Seen, CoordinatorLog = log => new AlwaysLeader(log) },
         }.Under(ClusterFault.PauseLeader, ClusterFault.CutFromNodes),
-        ["host-answers-before-the-high-watermark"] = ClusterMistake
+        ["host-answers-before-the-high-watermark"] = ClusterBug
             .OfHost(new RespondsBeforeCommit())
             .Under(ClusterFault.CutFromNodes)
             .With(plan => plan with { FaultCount = 8 }),
-        ["controller-keeps-its-state-after-it-led"] = new ClusterMistake { Probe = _ => new() { ControllerHost = new KeepsState() } }
+        ["controller-keeps-its-state-after-it-led"] = new ClusterBug { Probe = _ => new() { ControllerHost = new KeepsState() } }
             .Under(ClusterFault.PauseController, ClusterFault.CutFromNodes)
             .With(plan => plan with { FaultCount = 8, Churns = true }),
         ["controller-decides-before-it-knows-the-log"] = new() { Probe = _ => new() { ControllerHost = new SkipsReplay() } },
-        ["failed-log-keeps-its-place"] = new ClusterMistake
+        ["failed-log-keeps-its-place"] = new ClusterBug
         {
             Probe = _ => new() { Replication = context => context with { ReplicaFailed = null } },
         }
             .Under(ClusterFault.BitFlips)
             .With(plan => plan with { FaultCount = 2 }),
-        ["new-disk-with-the-old-id"] = new ClusterMistake { OnDisk = () => new NewDiskWithOldId() }.Under(
+        ["new-disk-with-the-old-id"] = new ClusterBug { OnDisk = () => new NewDiskWithOldId() }.Under(
             ClusterFault.KillAll,
             ClusterFault.NewDiskAfterDeathOfAll
         ),
         ["counts-records-before-the-journal-is-flushed"] = new()
         {
-            OnDisk = () => new DiskMistake(disk => new UnflushedFiles(disk, DataFiles.IsJournal)),
+            OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, DataFiles.IsJournal)),
             Plan = random => ClusterPlan.WithJournal(random) with { Faults = [ClusterFault.PowerLossOfAll], FaultCount = 1 },
         },
         ["deletes-records-before-the-partition-is-closed"] = new()
@@ -92,10 +92,10 @@ public static class ClusterMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static ClusterMistake Find(string? name) =>
-        name is null ? ClusterMistake.None
-        : All.TryGetValue(name, out var mistake) ? mistake
-        : throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+    internal static ClusterBug Find(string? name) =>
+        name is null ? ClusterBug.None
+        : All.TryGetValue(name, out var bug) ? bug
+        : throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
     private sealed class RespondsBeforeCommit : HostRules
     {
@@ -165,14 +165,14 @@ public static class ClusterMistakeList
 }
 
 /// <summary>A bug in every node of a cluster: wrong rules, a wrong setting, wrong metadata, or a disk that loses writes.</summary>
-internal sealed record ClusterMistake
+internal sealed record ClusterBug
 {
-    public static ClusterMistake None { get; } = new();
+    public static ClusterBug None { get; } = new();
 
-    public static ClusterMistake OfRules(InSyncRules rules) =>
+    public static ClusterBug OfRules(InSyncRules rules) =>
         new() { Probe = _ => new NodeProbe { Replication = context => context with { Rules = rules } } };
 
-    public static ClusterMistake OfHost(HostRules rules) =>
+    public static ClusterBug OfHost(HostRules rules) =>
         new() { Probe = _ => new NodeProbe { Groups = settings => settings with { HostRules = rules } } };
 
     /// <summary>Returns the probe for a node id.</summary>
@@ -181,15 +181,15 @@ internal sealed record ClusterMistake
     public IReadOnlyList<(string Key, string Value)> Settings { get; init; } = [];
 
     /// <summary>Makes the bug for one node.</summary>
-    public Func<Mistake>? OnDisk { get; init; }
+    public Func<StorageBug>? OnDisk { get; init; }
 
     /// <summary>A run in which the bug has consequences.</summary>
     public Func<Random, ClusterPlan> Plan { get; init; } = ClusterPlan.Of;
 
     /// <summary>Runs it in a small cluster under these faults only.</summary>
-    public ClusterMistake Under(params ClusterFault[] faults) => this with { Plan = random => ClusterPlan.Under(random, faults) };
+    public ClusterBug Under(params ClusterFault[] faults) => this with { Plan = random => ClusterPlan.Under(random, faults) };
 
-    public ClusterMistake With(Func<ClusterPlan, ClusterPlan> change) => this with { Plan = random => change(Plan(random)) };
+    public ClusterBug With(Func<ClusterPlan, ClusterPlan> change) => this with { Plan = random => change(Plan(random)) };
 }
 
 /// <summary>A node whose partitions never learn that another broker became their leader. They keep leading in the old epoch.</summary>
@@ -199,8 +199,8 @@ internal sealed class KeepsLeading(int node)
 
     public static NodeProbe ProbeOf(int node)
     {
-        var mistaken = new KeepsLeading(node);
-        return new NodeProbe { Seen = mistaken.See };
+        var buggy = new KeepsLeading(node);
+        return new NodeProbe { Seen = buggy.See };
     }
 
     private MetadataImage See(MetadataImage image)
@@ -233,11 +233,11 @@ internal sealed class EarlyDeletion(int node)
 
     public static NodeProbe ProbeOf(int node)
     {
-        var mistaken = new EarlyDeletion(node);
+        var buggy = new EarlyDeletion(node);
         return new NodeProbe
         {
-            Seen = image => mistaken._image = image,
-            Replication = context => context with { InterleaveChange = mistaken.OnChange },
+            Seen = image => buggy._image = image,
+            Replication = context => context with { InterleaveChange = buggy.OnChange },
         };
     }
 

@@ -1,7 +1,7 @@
 using LogCluster.Core;
 using LogCluster.Simulation.Clusters;
 using LogCluster.Simulation.Disk;
-using LogCluster.Simulation.Mistakes;
+using LogCluster.Simulation.InjectedBugs;
 using LogCluster.Simulation.Scenarios;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Disk;
@@ -13,9 +13,9 @@ namespace LogCluster.Simulation.Durability;
 /// All bugs that can be injected into the journal, compaction and the checks for damage, by name. A test asserts that the simulator
 /// catches each.
 /// </summary>
-public static class DurabilityMistakeList
+public static class DurabilityBugList
 {
-    private static readonly SortedDictionary<string, ClusterMistake> All = new(StringComparer.Ordinal)
+    private static readonly SortedDictionary<string, ClusterBug> All = new(StringComparer.Ordinal)
     {
         ["journal-not-flushed"] = OnDisk(disk => new UnflushedFiles(disk, DataFiles.IsJournal)),
         ["name-of-a-journal-file-not-flushed"] = OnDisk(disk => new UnflushedJournalNames(disk)),
@@ -33,14 +33,14 @@ public static class DurabilityMistakeList
 
     public static IEnumerable<string> Names => All.Keys;
 
-    internal static ClusterMistake Find(string? name) =>
+    internal static ClusterBug Find(string? name) =>
         name is null
-            ? ClusterMistake.None
-            : All.GetValueOrDefault(name) ?? throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+            ? ClusterBug.None
+            : All.GetValueOrDefault(name) ?? throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
-    private static ClusterMistake OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskMistake(wrap) };
+    private static ClusterBug OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskBug(wrap) };
 
-    private static ClusterMistake BeforeStart(Action<SimulatedDisk, string> change) =>
+    private static ClusterBug BeforeStart(Action<SimulatedDisk, string> change) =>
         new() { OnDisk = () => new ChangedPartitions(change) };
 
     private static void DeleteSwaps(SimulatedDisk disk, string directory)
@@ -64,7 +64,7 @@ public static class DurabilityMistakeList
         OffsetCheckpoint.Write(disk, Checkpoint, raised);
     }
 
-    private sealed class ChangedPartitions(Action<SimulatedDisk, string> change) : Mistake
+    private sealed class ChangedPartitions(Action<SimulatedDisk, string> change) : StorageBug
     {
         public override void BeforeStart(SimulatedDisk disk)
         {

@@ -11,7 +11,7 @@ namespace LogCluster.Simulation.Tests;
 /// Proves that the simulator detects each injected bug. <c>CaughtBy.txt</c> records a seed that detected each bug before. If that seed is
 /// stale, the test searches for another, and reports the search time. LOGCLUSTER_UPDATE_SNAPSHOTS=1 records the new seed.
 /// </summary>
-internal static class MistakeHunt
+internal static class BugHunt
 {
     private const int SeedsMax = 1_000;
 
@@ -20,7 +20,7 @@ internal static class MistakeHunt
     private static readonly SortedDictionary<string, int> Known = Read();
 
     /// <summary>Returns the injected bugs of a scenario that this run replays.</summary>
-    public static TheoryData<string> BugsOf(string scenario) => [.. Rotation.Select(Scenario.Find(scenario)!.Mistakes)];
+    public static TheoryData<string> BugsOf(string scenario) => [.. Rotation.Select(Scenario.Find(scenario)!.Bugs)];
 
     /// <summary>Asserts that some seed has a violation with the bug, and none without it.</summary>
     /// <param name="runWithout">The control run, for a bug that also selects a fault plan. The default is the ordinary scenario.</param>
@@ -54,14 +54,14 @@ internal static class MistakeHunt
             StringComparer.Ordinal
         );
 
-    private static void Remember(string mistake, int seed)
+    private static void Remember(string bug, int seed)
     {
         if (Environment.GetEnvironmentVariable("LOGCLUSTER_UPDATE_SNAPSHOTS") != "1")
             return;
         lock (WriteLock)
         {
             var seeds = Read();
-            seeds[mistake] = seed;
+            seeds[bug] = seed;
             System.IO.File.WriteAllLines(File, seeds.Select(one => $"{one.Key} {one.Value}"));
         }
     }

@@ -1,6 +1,6 @@
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>Forwards everything to a disk. A bug overrides what it gets wrong.</summary>
 internal class DiskDecorator(IDisk disk) : IDisk

@@ -3,8 +3,8 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Replication.Tests.InSync;
 
-/// <summary>Mistakes from other implementations or earlier versions, each in one rule.</summary>
-internal static class InSyncMistakes
+/// <summary>Bugs from other implementations or earlier versions, each in one rule.</summary>
+internal static class InjectedInSyncBugs
 {
     public static IReadOnlyDictionary<string, InSyncRules> All { get; } =
         new SortedDictionary<string, InSyncRules>(StringComparer.Ordinal)

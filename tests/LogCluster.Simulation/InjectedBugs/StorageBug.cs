@@ -1,13 +1,13 @@
 using LogCluster.Simulation.Disk;
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>
 /// A bug that the node might have, injected to see whether the simulator catches it. The code of the node does not change. Instead, a
 /// bug changes the writes to the disk, or the files before a start, like the wrong code would. Each run needs a new instance.
 /// </summary>
-public abstract class Mistake
+public abstract class StorageBug
 {
     /// <summary>Returns the disk for the node. Called at each start.</summary>
     public virtual IDisk Wrap(SimulatedDisk disk) => disk;
@@ -17,9 +17,9 @@ public abstract class Mistake
 }
 
 /// <summary>All bugs that can be injected into a single node, by name. A test asserts that the simulator catches each.</summary>
-public static class MistakeList
+public static class StorageBugList
 {
-    public static IReadOnlyList<(string Name, Func<Mistake> Make)> All { get; } =
+    public static IReadOnlyList<(string Name, Func<StorageBug> Make)> All { get; } =
     [
         ("log-not-flushed", OnDisk(disk => new UnflushedFiles(disk, DataFiles.IsLog))),
         (
@@ -45,11 +45,11 @@ public static class MistakeList
     ];
 
     /// <summary>Null without a name. Throws if the list does not have it.</summary>
-    public static Mistake? Make(string? name) =>
+    public static StorageBug? Make(string? name) =>
         name is null
             ? null
-            : All.FirstOrDefault(mistake => mistake.Name == name).Make?.Invoke()
-                ?? throw new ArgumentException($"There is no mistake {name}.", nameof(name));
+            : All.FirstOrDefault(bug => bug.Name == name).Make?.Invoke()
+                ?? throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
-    private static Func<Mistake> OnDisk(Func<IDisk, DiskDecorator> wrap) => () => new DiskMistake(wrap);
+    private static Func<StorageBug> OnDisk(Func<IDisk, DiskDecorator> wrap) => () => new DiskBug(wrap);
 }

@@ -1,6 +1,6 @@
 using LogCluster.Storage.Disk;
 
-namespace LogCluster.Simulation.Mistakes;
+namespace LogCluster.Simulation.InjectedBugs;
 
 /// <summary>The node never flushes some files.</summary>
 internal sealed class UnflushedFiles(IDisk disk, Predicate<string> isForgotten) : DiskDecorator(disk)
