@@ -98,7 +98,7 @@ internal sealed class ShareQueue(MeasuredCluster cluster)
             {
                 started ??= drain.JoinAsync();
                 started.Wait();
-                return Verdict.Accept;
+                return Acknowledgement.Accept;
             },
             (records, isConfirmed) => drain.Acknowledged(isConfirmed ? records.Count : 0)
         );

@@ -154,7 +154,7 @@ internal sealed class BrokerService : IDisposable
             _ = _runtime.Loops.RunAsync("producer ids", _replicas.Transactions.ProducerIds.PrefetchAsync);
         Addresses = [.. settings.Listeners.Select(listener => (listener.Name, _server.Listen(listener.Name, listener.Address)))];
         await _lifecycle.StartAsync(_runtime.Loops, fail).WaitAsync(stop);
-        _ = _runtime.Loops.RunAsync("verdicts of groups", () => _replicas.Groups.Monitor.RunAsync(_sampler));
+        _ = _runtime.Loops.RunAsync("group statuses", () => _replicas.Groups.Monitor.RunAsync(_sampler));
         if (!settings.Quorum.IsAlone)
             _ = _runtime.Loops.RunAsync("isolation check", _isolation.RunAsync);
         await _replicas.Parts.OnUnfencedAsync(stop);

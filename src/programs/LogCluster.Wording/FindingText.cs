@@ -132,7 +132,7 @@ public static class FindingText
             Finding.GroupsCounted { Count: 0 } => "no groups yet",
             Finding.GroupsCounted f => $"{Plural.Of(f.Count, "group")}, {f.Active} with consumers"
                 + (f.Behind > 0 ? $"; {f.Behind} behind, and it is too early to say why. See: logctl groups diagnose" : ""),
-            Finding.GroupUnwell f => VerdictText.Of(f.Group).ToString(),
+            Finding.GroupUnwell f => GroupStatusText.Of(f.Group).ToString(),
             Finding.GroupsUnserved f => Advice.Unserved(Excerpt.OfNames([.. f.Groups])),
             Finding.TopologyNotReady f => $"{f.Group} cannot start: "
                 + (

@@ -14,9 +14,9 @@ public static class QueueText
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>The status of a queue, or why there is none.</summary>
-    public static VerdictText VerdictOf(QueueInfo queue)
+    public static GroupStatusText DiagnosisOf(QueueInfo queue)
     {
-        var text = VerdictOnMessages(queue);
+        var text = DiagnosisOfMessages(queue);
         return text with { Sentence = string.Join(' ', LossesOf(queue).Prepend(text.Sentence)) };
     }
 
@@ -33,7 +33,7 @@ public static class QueueText
             yield return $"Its dead letters are discarded, because the exchange {missing} does not exist.";
     }
 
-    private static VerdictText VerdictOnMessages(QueueInfo queue) =>
+    private static GroupStatusText DiagnosisOfMessages(QueueInfo queue) =>
         queue switch
         {
             { IsDeclared: true, Figures.Ready: null } => new($"{queue.Name} is down: no node serves it now.", "logctl health"),
@@ -41,7 +41,7 @@ public static class QueueText
                 $"{queue.Name} has {Plural.Of(ready, "ready message")} that no consumer's selector matches.",
                 queue.Group is null ? null : $"logctl queues peek {WordsFor(queue.Name, queue.Vhost)}"
             ),
-            { Diagnosed: { } diagnosed } => VerdictText.Of(diagnosed),
+            { Diagnosed: { } diagnosed } => GroupStatusText.Of(diagnosed),
             { Group: null } => new($"{queue.Name} is temporary, so it has no log and no status.", null),
             _ => new(
                 $"The status of {queue.Name} requires permission to describe group {queue.Group}. Ask an administrator for that "
@@ -57,16 +57,16 @@ public static class QueueText
             { IsDeclared: true, Figures.Ready: null } => "Down",
             { IsUnbound: true } => "Unbound",
             { HasOnlyUnmatched: true } => "Unmatched",
-            { Diagnosed: { Verdict.Condition: Condition.Stopped or Condition.NoMembers } diagnosed } => HoldsDeadLetters(diagnosed)
+            { Diagnosed: { Status.Condition: Condition.Stopped or Condition.NoMembers } diagnosed } => HoldsDeadLetters(diagnosed)
                 ? "DeadLetters"
                 : "NoConsumers",
-            { Diagnosed.Verdict.Condition: var condition } => $"{condition}",
+            { Diagnosed.Status.Condition: var condition } => $"{condition}",
             { Group: null } => "Temporary",
             _ => $"{Condition.Unknown}",
         };
 
     public static bool IsProblem(QueueInfo queue) =>
-        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Verdict.IsProblem: true } || LossesOf(queue).Any();
+        queue is { IsDeclared: true, Figures.Ready: null } or { Diagnosed.Status.IsProblem: true } || LossesOf(queue).Any();
 
     /// <summary>The words that name a queue in a command.</summary>
     public static string WordsFor(string name, string host) =>
@@ -101,16 +101,16 @@ public static class QueueText
     internal static string TitleOf(DiagnosedGroup group) => group.Declared is { } queue ? TitleOf(queue) : group.Description.Group;
 
     /// <summary>Null where the sentence for any group fits a queue, too.</summary>
-    internal static VerdictText? Find(DiagnosedGroup diagnosed)
+    internal static GroupStatusText? Find(DiagnosedGroup diagnosed)
     {
-        var (verdict, declared) = (diagnosed.Verdict, diagnosed.Declared);
+        var (status, declared) = (diagnosed.Status, diagnosed.Declared);
         var words = WordsFor(declared?.Name ?? diagnosed.Description.Group, declared?.Vhost ?? "");
         var count = PartitionLag.TotalOf(diagnosed.Lags);
         var open = Plural.Of(count, "message");
-        var stillMs = verdict.Partitions.Where(one => one.Condition == verdict.Condition).Min(one => one.StillSinceMs);
+        var stillMs = status.Partitions.Where(one => one.Condition == status.Condition).Min(one => one.StillSinceMs);
         var stuck =
-            $"is stuck with {open}, and none has been acknowledged for {Units.Duration((verdict.Sample.AtMs - stillMs ?? 0) / 1000.0)}";
-        (string? rest, string? next) = (verdict.Condition, diagnosed.Figures) switch
+            $"is stuck with {open}, and none has been acknowledged for {Units.Duration((status.Sample.AtMs - stillMs ?? 0) / 1000.0)}";
+        (string? rest, string? next) = (status.Condition, diagnosed.Figures) switch
         {
             (Condition.Stopped or Condition.NoMembers, _) when HoldsDeadLetters(diagnosed) => (
                 $"holds {Plural.Of(count, "dead letter")}",
@@ -130,8 +130,8 @@ public static class QueueText
             (Condition.Stuck, _) => ($"{stuck}, although it has consumers", $"consumers {words}"),
             (Condition.TooSlow, _) => (
                 "is too slow, and could use more consumers: they acknowledge "
-                    + $"{verdict.Partitions.Sum(one => one.ReadPerSecond):0.#} messages/s while "
-                    + $"{verdict.Partitions.Sum(one => one.WrittenPerSecond):0.#} arrive, and the queue has {open}",
+                    + $"{status.Partitions.Sum(one => one.ReadPerSecond):0.#} messages/s while "
+                    + $"{status.Partitions.Sum(one => one.WrittenPerSecond):0.#} arrive, and the queue has {open}",
                 $"describe {words} --watch"
             ),
             _ => (null, null),

@@ -135,7 +135,7 @@ public sealed class AmqpRestartTests
             var update = new QueueUpdate
             {
                 Queue = id,
-                Attachment = new(7),
+                LeaderSession = new(7),
                 Epoch = 1,
                 State = new() { Consumers = [new() { Id = 1 }] },
                 Credits =

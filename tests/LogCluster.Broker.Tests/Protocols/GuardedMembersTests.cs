@@ -45,7 +45,7 @@ public sealed class GuardedMembersTests
         ["QueueFrontend"] = ["Connections", "Isolation", "Node", "Topology"],
         ["WriterTable"] = [],
         ["NodeLinks"] = [],
-        ["Attachment"] = [],
+        ["LeaderSession"] = [],
     };
 
     [Theory]

@@ -22,7 +22,7 @@ public sealed class WireCompatibilityTests
         [
             new()
             {
-                Attachment = Queue,
+                LeaderSession = Queue,
                 Offset = 9,
                 LeaderEpoch = 2,
                 Outcome = 1,

@@ -204,7 +204,7 @@ public sealed class TieredQueueTests : IDisposable
             for (var i = 0; i < 8; i++)
             {
                 await _node.Broker.Delay(TimeSpan.FromSeconds(15));
-                Assert.Equal(verdict, $"{Assert.Single(_node.Broker.Node.Replicas!.Groups.Monitor.Verdicts).Condition}");
+                Assert.Equal(verdict, $"{Assert.Single(_node.Broker.Node.Replicas!.Groups.Monitor.Statuses).Condition}");
             }
         }
     }

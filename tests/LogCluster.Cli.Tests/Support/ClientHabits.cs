@@ -83,9 +83,9 @@ internal sealed class ClientHabits(string bootstrap, string topic)
                     printed.Enqueue(job.Value);
                     return job.Value switch
                     {
-                        "poison" => Verdict.Reject,
-                        "busy" => Verdict.Release,
-                        _ => Verdict.Accept,
+                        "poison" => Acknowledgement.Reject,
+                        "busy" => Acknowledgement.Release,
+                        _ => Acknowledgement.Accept,
                     };
                 },
                 (_, _) => { }

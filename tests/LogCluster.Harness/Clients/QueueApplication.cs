@@ -59,9 +59,9 @@ public sealed class QueueApplication : IAsyncDisposable
     public static Verdict VerdictOf(string value) =>
         value switch
         {
-            [.., '7'] => Verdict.Reject,
-            [.., '1', '3'] => Verdict.Release,
-            _ => Verdict.Accept,
+            [.., '7'] => Acknowledgement.Reject,
+            [.., '1', '3'] => Acknowledgement.Release,
+            _ => Acknowledgement.Accept,
         };
 
     public static string[] ValuesOf(string bootstrap, string topic) =>
@@ -70,7 +70,7 @@ public sealed class QueueApplication : IAsyncDisposable
     /// <summary>Waits until each record is accepted or a dead letter, or the time is over. Returns the dead letters.</summary>
     public async Task<string[]> DrainAsync(string bootstrap, IEnumerable<string> values, TimeSpan timeout)
     {
-        var accepted = Seen.Select(seen => seen.Record.Value).Where(value => VerdictOf(value) == Verdict.Accept);
+        var accepted = Seen.Select(seen => seen.Record.Value).Where(value => VerdictOf(value) == Acknowledgement.Accept);
         string[] letters = [];
         await Wait.IsReachedAsync(
             () =>
@@ -102,9 +102,9 @@ public sealed class QueueApplication : IAsyncDisposable
                 VerdictOf(value),
                 letters[value].Count()
             );
-            if (deaths == 0 && (own.Count == 0 || verdict != Verdict.Accept))
+            if (deaths == 0 && (own.Count == 0 || verdict != Acknowledgement.Accept))
                 yield return $"{value} is lost";
-            if (deaths > (verdict == Verdict.Accept && own.Exists(one => one.IsConfirmed) ? 0 : 1))
+            if (deaths > (verdict == Acknowledgement.Accept && own.Exists(one => one.IsConfirmed) ? 0 : 1))
                 yield return $"{value} has {deaths} dead letters";
             // An attempt that a broker has spoiled comes again with the same number.
             if (
@@ -112,7 +112,7 @@ public sealed class QueueApplication : IAsyncDisposable
                 || own.Where(one => one.IsConfirmed).CountBy(one => one.Record.Attempt).Any(same => same.Value > 1)
             )
                 yield return $"{value} has the attempts {string.Join(' ', own.Select(one => one.Record.Attempt))}";
-            if (verdict != Verdict.Release && own.SkipLast(1).Any(one => one.IsConfirmed))
+            if (verdict != Acknowledgement.Release && own.SkipLast(1).Any(one => one.IsConfirmed))
                 yield return $"{value} was with another worker although its verdict was confirmed";
         }
 

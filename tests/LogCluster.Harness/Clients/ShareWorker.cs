@@ -23,7 +23,7 @@ public sealed partial class ShareWorker : IAsyncDisposable
         Dictionary<string, string> settings,
         string group,
         string topic,
-        Func<QueuedRecord, Verdict> work,
+        Func<QueuedRecord, Acknowledgement> work,
         Action<List<QueuedRecord>, bool> onSent
     )
     {
@@ -63,7 +63,7 @@ public sealed partial class ShareWorker : IAsyncDisposable
         await _run;
     }
 
-    private static unsafe List<QueuedRecord> Poll(nint consumer, Func<QueuedRecord, Verdict> work)
+    private static unsafe List<QueuedRecord> Poll(nint consumer, Func<QueuedRecord, Acknowledgement> work)
     {
         var (records, messages) = (new List<QueuedRecord>(), nint.Zero);
         ErrorDestroy(SharePoll(consumer, 200, ref messages));
@@ -146,7 +146,7 @@ public sealed partial class ShareWorker : IAsyncDisposable
     private static unsafe partial short MessageDeliveryCount(Message* message);
 
     [LibraryImport("librdkafka", EntryPoint = "rd_kafka_share_acknowledge_type")]
-    private static unsafe partial int ShareAcknowledgeType(nint consumer, Message* message, Verdict verdict);
+    private static unsafe partial int ShareAcknowledgeType(nint consumer, Message* message, Acknowledgement verdict);
 
     [LibraryImport("librdkafka", EntryPoint = "rd_kafka_share_commit_sync")]
     private static partial nint ShareCommitSync(nint consumer, int timeoutMs, ref nint partitions);
@@ -191,7 +191,7 @@ public sealed partial class ShareWorker : IAsyncDisposable
 /// <param name="SeenAt">A timestamp of <see cref="Stopwatch"/>.</param>
 public sealed record QueuedRecord(long Offset, string Key, string Value, int Attempt, long SeenAt);
 
-public enum Verdict
+public enum Acknowledgement
 {
     Accept = 1,
     Release,

@@ -68,7 +68,7 @@ public sealed class GroupIncidentTests
         {
             const string Firing = $"last_over_time(ALERTS{{alertstate=\"firing\",alertname=~\"{AlertPrefix}.*\"}}[10m])";
             var alerted = Expected.Where(one => one.Alert is not null).ToList();
-            await UntilAsync(Expected.Select(one => $"{one.Group} {one.Verdict}"), async () =>
+            await UntilAsync(Expected.Select(one => $"{one.Group} {one.Status}"), async () =>
                 (await RowsAsync("groups diagnose")).Select(row => $"{row.GetProperty("group")} {row.GetProperty("verdict")}")
             );
             await UntilAsync(alerted.Select(one => $"{one.Group} {AlertPrefix}{one.Alert}"), async () =>

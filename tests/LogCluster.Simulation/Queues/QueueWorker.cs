@@ -81,7 +81,7 @@ internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, 
                 {
                     FirstOffset = delivery.Record.Offset,
                     LastOffset = delivery.Record.Offset,
-                    AcknowledgeTypes = [(sbyte)delivery.Verdict!],
+                    AcknowledgeTypes = [(sbyte)delivery.Status!],
                 }
             );
         }

@@ -103,10 +103,10 @@ internal sealed class ConnectionCalls(ApiCall call)
         var leaders = await call.Survey.LeadersAsync([
             .. rows.Select(row => row.Queue).Where(queue => new QueueArguments(queue.Arguments).HasSingleActiveConsumer).Distinct(),
         ]);
-        foreach (var (queue, _, _, consumer) in rows.Where(row => !row.Consumer.Attachment.IsZero))
+        foreach (var (queue, _, _, consumer) in rows.Where(row => !row.Consumer.LeaderSession.IsZero))
         {
-            if (leaders[queue.Id].FirstOrDefault() is { ActiveAttachment.IsZero: false } leader)
-                consumer.IsActive = (leader.ActiveAttachment, leader.ActiveConsumer) == (consumer.Attachment, consumer.Id);
+            if (leaders[queue.Id].FirstOrDefault() is { ActiveLeaderSession.IsZero: false } leader)
+                consumer.IsActive = (leader.ActiveLeaderSession, leader.ActiveConsumer) == (consumer.LeaderSession, consumer.Id);
         }
         return rows;
     }

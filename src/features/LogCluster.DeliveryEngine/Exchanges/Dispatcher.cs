@@ -25,7 +25,8 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 /// abandoned           it stays in the schedule, untouched, until a status comes or there is a dead-letter topic
 /// routed              it enters the outbox of each target; without a target it is a dead letter, or else unroutable
 /// </code>
-/// Another client library may have put the same key into another partition. <see cref="Relays"/> says how the two work together.
+/// Another client library may have put the same key into another partition. <see cref="CrossPartitionRecords"/> says how the two work
+/// together.
 /// </summary>
 internal sealed class Dispatcher
 {
@@ -65,7 +66,7 @@ internal sealed class Dispatcher
     public bool TryAccept(ExchangeMessage message, long appendedMs)
     {
         _lastAppendMs = appendedMs;
-        Relays.Unwrap(message, _exchange.Id.Topic);
+        CrossPartitionRecords.Unwrap(message, _exchange.Id.Topic);
         if (ActionOf(message, appendedMs) is not { } action)
             return true;
         if (message.IsRelayed())
@@ -191,7 +192,7 @@ internal sealed class Dispatcher
         {
             // Two replacements of the same millisecond must not cancel each other, so that of the higher partition wins.
             var upToMs = instruction.AppendedMs - (replaces && partition > own ? 1 : 0);
-            var relay = Relays.Instruction(
+            var relay = CrossPartitionRecords.Instruction(
                 instruction,
                 replaces ? ExchangeAction.Cancel : action,
                 upToMs,
@@ -231,7 +232,7 @@ internal sealed class Dispatcher
             && MayHaveOtherPartition(message)
             && Partitioner.ForKey(message.Key!.Value.Span, _exchange.Instructions.PartitionCount) != _exchange.Id.Partition
         )
-            _outboxes.Add(Relays.Delivery(message), _exchange.Id.Topic);
+            _outboxes.Add(CrossPartitionRecords.Delivery(message), _exchange.Id.Topic);
         else
             Route(message);
     }
@@ -241,7 +242,7 @@ internal sealed class Dispatcher
     {
         if (instruction.Id is not { } id)
             return (true, false);
-        var named = _schedule.Find(id).Where(found => !instruction.IsRelayed() || Relays.Concerns(instruction, found.Message));
+        var named = _schedule.Find(id).Where(found => !instruction.IsRelayed() || CrossPartitionRecords.Concerns(instruction, found.Message));
         var takesAll = action is ExchangeAction.Cancel or ExchangeAction.Replace;
         var (earlier, resends) = (new List<Scheduled>(), new List<ExchangeMessage>());
         long room = ExchangeContext.TurnBytes;

@@ -27,7 +27,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     private readonly AsyncLock _turn = new();
-    private readonly TurnMemory _memory = new(services.Runtime.Budgets.Bodies);
+    private readonly BufferArena _memory = new(services.Runtime.Budgets.Bodies);
     private readonly PartitionWatch _watch = new(partition, services.Time);
     private readonly ILogger _logger = services.Runtime.Logging.Of(LogArea.Groups);
     private Exchange? _exchange;
@@ -246,7 +246,7 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         });
     }
 
-    private BlobLog NewBlobLog(TurnMemory memory) => new(partition, epoch, services.Cache, services.Time) { Memory = memory };
+    private BlobLog NewBlobLog(BufferArena memory) => new(partition, epoch, services.Cache, services.Time) { Memory = memory };
 
     private Exchange Load()
     {

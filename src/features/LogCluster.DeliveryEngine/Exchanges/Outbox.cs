@@ -79,7 +79,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     public Sender? Owner => exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(Topic) ?? Caller.TryParse(stored.Owner));
 
-    /// <summary>The target is the exchange itself; see <see cref="Relays"/>. A refused relay holds up no other one.</summary>
+    /// <summary>
+    /// The target is the exchange itself; see <see cref="CrossPartitionRecords"/>. A refused relay holds up no other one.
+    /// </summary>
     private bool HasRelays => Topic == exchange.Id.Topic;
 
     private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
@@ -156,7 +158,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var owners = services.Producer.Owners;
         if (
             _target is not null
-            && owners.FindDenial(Owner, StandingWork.PermissionsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
+            && owners.FindDenial(Owner, RoutePermissions.PermissionsToDeliver(exchange.Id.Topic, Topic, exchange.Source)) is { } denial
         )
         {
             WaitReason = WaitReasons.TargetDenied(denial);
@@ -323,7 +325,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private void SetAside(ExchangeMessage message, WaitReason refusal)
     {
-        if (HasRelays && Relays.TryTakeBack(message))
+        if (HasRelays && CrossPartitionRecords.TryTakeBack(message))
             all.RelayRefused(message);
         else if (HasRelays || !all.TryDeadLetter(message, Topic, $"its target {refusal}"))
             all.Add(message, Topic + SidingMark);

@@ -87,14 +87,14 @@ public sealed class ConsumerHolds
     }
 
     /// <summary>
-    /// Applies the statuses of a holder. Only the holder of a record puts it back. But any verdict that ends a record counts, even a late
-    /// one, since the work is done. A repeated verdict changes nothing. Only its transaction settles a prepared record.
+    /// Applies the statuses of a holder. Only the holder of a record puts it back. But any outcome that ends a record counts, even a late
+    /// one, since the work is done. A repeated outcome changes nothing. Only its transaction settles a prepared record.
     /// </summary>
     /// <returns>How many records that somebody held were accepted.</returns>
-    public int Settle(ConsumerHolder holder, IEnumerable<(long Offset, Settlement Outcome)> verdicts)
+    public int Settle(ConsumerHolder holder, IEnumerable<(long Offset, Settlement Outcome)> outcomes)
     {
         var acceptedCount = 0;
-        foreach (var (offset, outcome) in verdicts)
+        foreach (var (offset, outcome) in outcomes)
         {
             var goesBack = outcome.IsRequeue() || outcome == Settlement.Unseen;
             if ((goesBack && !holder.Offsets.Contains(offset)) || _window.Open(offset) is not { State: not RecordState.Archiving } record)

@@ -120,7 +120,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     /// <summary>Why the exchange refuses a message, as the end of a sentence; null if it takes it.</summary>
     public string? FaultOf(ExchangeMessage message, int sizeBytes)
     {
-        Relays.Unwrap(message, exchange);
+        CrossPartitionRecords.Unwrap(message, exchange);
         // The headers of a relay are in the room that its original had to leave.
         if (sizeBytes + (message.IsRelayed() ? 0 : ReservedBytes(message)) > recordBytesMax)
             return "without compression, and with the headers of its delivery, it is larger than max.message.bytes";

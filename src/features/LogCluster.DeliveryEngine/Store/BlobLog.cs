@@ -28,7 +28,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
     private static int FragmentBytesMax => Knob.Of(256 << 10, min: 256);
 
     /// <summary>The memory of large pages and values. Its owner ends the turns.</summary>
-    public TurnMemory Memory { get; init; } = new();
+    public BufferArena Memory { get; init; } = new();
 
     public long StartOffset => partition.Log.LogStartOffset;
 

@@ -93,9 +93,9 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
         return
         [
             .. from setting in image.ConfigsOf(resource)
-            from topic in StandingWork.TopicsOf(setting.Key, setting.Value).Distinct(StringComparer.Ordinal)
+            from topic in RoutePermissions.TopicsOf(setting.Key, setting.Value).Distinct(StringComparer.Ordinal)
             let owner = image.Owners.Of(resource).GetValueOrDefault(topic)
-            let permissions = StandingWork.PermissionsFor(resource, setting.Key, topic, source)
+            let permissions = RoutePermissions.PermissionsFor(resource, setting.Key, topic, source)
             select new DescribeConfigsResponse.Ownership
             {
                 Topic = topic,

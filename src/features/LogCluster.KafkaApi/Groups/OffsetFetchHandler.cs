@@ -40,7 +40,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         {
             // A status makes the leaders of the group's partitions read their logs.
             var startedAt = time.GetTimestamp();
-            await AddNotesAsync(response, request.WantsVerdicts, context.Access);
+            await AddNotesAsync(response, request.WantsStatuses, context.Access);
             context.Usage?.Charge(time.GetElapsedTime(startedAt));
         }
 
@@ -53,14 +53,14 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         return response;
     }
 
-    private async Task AddNotesAsync(OffsetFetchResponse response, bool withVerdicts, Access access)
+    private async Task AddNotesAsync(OffsetFetchResponse response, bool withStatuses, Access access)
     {
         var served = response
             .Groups.Where(group => group.ErrorCode == ErrorCode.None)
             .DistinctBy(group => group.GroupId, StringComparer.Ordinal)
             .Take(NotedGroupsMax)
             .ToList();
-        var all = await monitor.NotesOfAsync(served.ConvertAll(group => group.GroupId), withVerdicts, topic =>
+        var all = await monitor.NotesOfAsync(served.ConvertAll(group => group.GroupId), withStatuses, topic =>
             access.Allows(AclOperation.Describe, Resource.Topic(topic))
         );
         foreach (var (group, notes) in served.Zip(all))

@@ -45,7 +45,7 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
         {
             Tag = Tag,
             Id = id,
-            Attachment = Feeds is [var first, ..] ? first.Attachment.Id : default,
+            LeaderSession = Feeds is [var first, ..] ? first.LeaderSession.Id : default,
             Queue = queue.Id,
             Prefetch = prefetch,
             NoAck = NoAck,
@@ -102,13 +102,13 @@ internal sealed class ChannelConsumer(int id, AmqpQueue queue, ConsumeRequest re
 }
 
 /// <summary>
-/// Tracks the deliveries and credit between one leader and one consumer, counted from the start of the attachment's epoch.
+/// Tracks the deliveries and credit between one leader and one consumer, counted from the start of the leader session's epoch.
 /// </summary>
-internal sealed class Feed(ChannelConsumer consumer, Attachment attachment)
+internal sealed class Feed(ChannelConsumer consumer, LeaderSession leaderSession)
 {
     public ChannelConsumer Consumer => consumer;
 
-    public Attachment Attachment => attachment;
+    public LeaderSession LeaderSession => leaderSession;
 
     /// <summary>The deliveries forwarded to the client.</summary>
     public (long Count, long Bytes) Forwarded { get; set; }

@@ -39,10 +39,10 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
 
     private readonly Dictionary<string, ChannelConsumer> _byTag = new(StringComparer.Ordinal);
 
-    /// <summary>The attachments by queue id. Each list is indexed by partition.</summary>
-    private readonly Dictionary<Uuid, List<Attachment>> _attachments = [];
+    /// <summary>The leader sessions by queue id. Each list is indexed by partition.</summary>
+    private readonly Dictionary<Uuid, List<LeaderSession>> _leaderSessions = [];
 
-    private readonly HashSet<Attachment> _touched = [];
+    private readonly HashSet<LeaderSession> _touched = [];
     private readonly HashSet<ChannelConsumer> _needCredit = [];
     private readonly List<Arrival> _arrivals = [];
 
@@ -128,7 +128,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         AddFeeds(consumer);
         await WaitForLeadersAsync(consumer);
         if (!Has(tag))
-            throw consumer.Feeds[0].Attachment.HasEnded
+            throw consumer.Feeds[0].LeaderSession.HasEnded
                 ? session.NotFound("queue", queue.Name)
                 : new(ReplyCode.AccessRefused, $"{queue} in exclusive use");
         consumer.Status = ConsumerStatus.Accepted;
@@ -158,14 +158,14 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     {
         await session.Waits.UntilClientMayAsync(() => Node.MonotonicMs >= session.ThrottledUntilMs);
         _getNoAck = noAck;
-        var attachments = AttachmentsOf(queue);
-        var first = (int)(_lastTag % (ulong)attachments.Count);
-        for (var i = 0; i < attachments.Count && _getNoAck is not null; i++)
+        var leaderSessions = LeaderSessionsOf(queue);
+        var first = (int)(_lastTag % (ulong)leaderSessions.Count);
+        for (var i = 0; i < leaderSessions.Count && _getNoAck is not null; i++)
         {
-            var attachment = attachments[(first + i) % attachments.Count];
-            attachment.AskForOne();
-            await session.Waits.UntilAsync(() => !attachment.WantsOne || attachment.HasEnded, "the leader of a queue");
-            if (attachment.HasEnded && _getNoAck is not null)
+            var leaderSession = leaderSessions[(first + i) % leaderSessions.Count];
+            leaderSession.AskForOne();
+            await session.Waits.UntilAsync(() => !leaderSession.WantsOne || leaderSession.HasEnded, "the leader of a queue");
+            if (leaderSession.HasEnded && _getNoAck is not null)
                 throw session.NotFound("queue", queue.Name);
         }
 
@@ -180,32 +180,32 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     {
         // The end of a drain tells a browser that it has seen the whole queue.
         var timeoutMs = All.Any(consumer => consumer.Browses) ? int.MaxValue : 10_000;
-        var (attachments, endMs) = (_attachments.Values.SelectMany(ofQueue => ofQueue).ToList(), Node.MonotonicMs + timeoutMs);
-        if (attachments is [var first, ..])
+        var (leaderSessions, endMs) = (_leaderSessions.Values.SelectMany(ofQueue => ofQueue).ToList(), Node.MonotonicMs + timeoutMs);
+        if (leaderSessions is [var first, ..])
             await session.WaitForPublishesAsync(session.PublishesTo(first.Queue));
 
         // The response to an earlier drain says nothing about the present credit.
         await WaitForResponsesAsync();
         if (!IsOver())
-            attachments.ForEach(attachment => attachment.AskForOne());
+            leaderSessions.ForEach(leaderSession => leaderSession.AskForOne());
         await WaitForResponsesAsync();
 
         bool IsOver() => _credit == 0 || _byTag.Count == 0 || Node.MonotonicMs >= endMs;
         Task WaitForResponsesAsync() =>
-            session.Waits.ForeverAsync(() => IsOver() || !attachments.Exists(attachment => attachment.WantsOne));
+            session.Waits.ForeverAsync(() => IsOver() || !leaderSessions.Exists(leaderSession => leaderSession.WantsOne));
     }
 
     /// <param name="annotations">The encoded annotations that the consumer adds to the message.</param>
     public void Settle(UnsettledDelivery delivery, Settlement outcome, ReadOnlyMemory<byte> annotations = default)
     {
         // Before RabbitMQ 4.3, each requeue by a channel is a failed attempt.
-        var queue = delivery.Attachment.Queue;
+        var queue = delivery.LeaderSession.Queue;
         if (outcome == Settlement.Returned && _credit is null && !queue.Record.FollowsRabbit43)
             outcome = Settlement.Requeued;
-        if (outcome == Settlement.Rejected && delivery.Attachment.Options.KeepsRejected)
+        if (outcome == Settlement.Rejected && delivery.LeaderSession.Options.KeepsRejected)
             outcome = Settlement.Requeued;
         Unsettled.Remove(delivery);
-        delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, outcome, annotations);
+        delivery.LeaderSession.Settle(delivery.Offset, delivery.LeaderEpoch, outcome, annotations);
         if (delivery.Consumer is not { } consumer)
             return;
         consumer.UnsettledCount--;
@@ -216,14 +216,14 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>Cancels all consumers, requeues all unacknowledged messages, and waits until that is stored.</summary>
     public async Task CloseAsync(Settlement requeue = Settlement.Requeued)
     {
-        var attachments = Leave(Unsettled.All, requeue);
+        var leaderSessions = Leave(Unsettled.All, requeue);
         try
         {
-            await WaitUntilStoredAsync(attachments);
+            await WaitUntilStoredAsync(leaderSessions);
         }
         finally
         {
-            attachments.ForEach(attachment => OnDeleted(attachment.Queue));
+            leaderSessions.ForEach(leaderSession => OnDeleted(leaderSession.Queue));
         }
     }
 
@@ -232,9 +232,9 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     {
         if (Unsettled.All.All(delivery => delivery.Pending is null))
             return CloseAsync(Settlement.Returned);
-        var attachments = Leave(Unsettled.All.Where(delivery => delivery.Pending is null), Settlement.Returned);
+        var leaderSessions = Leave(Unsettled.All.Where(delivery => delivery.Pending is null), Settlement.Returned);
         DeferredClose = CloseLaterAsync(Unsettled.All.Min(delivery => delivery.TimeoutAtMs));
-        return WaitUntilStoredAsync(attachments);
+        return WaitUntilStoredAsync(leaderSessions);
 
         async Task CloseLaterAsync(long timeoutAtMs)
         {
@@ -243,18 +243,18 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         }
     }
 
-    private List<Attachment> Leave(IEnumerable<UnsettledDelivery> requeued, Settlement requeue)
+    private List<LeaderSession> Leave(IEnumerable<UnsettledDelivery> requeued, Settlement requeue)
     {
         _byTag.Values.ToList().ForEach(Remove);
         requeued.ToList().ForEach(delivery => Settle(delivery, requeue));
-        var attachments = _attachments.Values.SelectMany(ofQueue => ofQueue).ToList();
-        attachments.ForEach(attachment => attachment.Leave());
+        var leaderSessions = _leaderSessions.Values.SelectMany(ofQueue => ofQueue).ToList();
+        leaderSessions.ForEach(leaderSession => leaderSession.Leave());
         _partitionCheckAtMs = long.MaxValue;
-        return attachments;
+        return leaderSessions;
     }
 
-    private Task WaitUntilStoredAsync(List<Attachment> attachments) =>
-        session.Waits.UntilCleanAsync(() => attachments.TrueForAll(attachment => attachment.IsStored), "the leader of a queue");
+    private Task WaitUntilStoredAsync(List<LeaderSession> leaderSessions) =>
+        session.Waits.UntilCleanAsync(() => leaderSessions.TrueForAll(leaderSession => leaderSession.IsStored), "the leader of a queue");
 
     /// <summary>Forwards the deliveries that the prefetch allows, and sends new credit and settlements to the leaders.</summary>
     public void Flush()
@@ -270,32 +270,32 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         while (_arrivals is [var early, ..] && Node.MonotonicMs - early.AtMs >= EarlyMsMax)
         {
             _passedOver.AddRange([
-                .. _arrivals.Select(arrival => arrival.Feed).Where(feed => feed.Attachment == early.Feed.Attachment).Except(_passedOver),
+                .. _arrivals.Select(arrival => arrival.Feed).Where(feed => feed.LeaderSession == early.Feed.LeaderSession).Except(_passedOver),
             ]);
-            early.Feed.Attachment.Renew();
+            early.Feed.LeaderSession.Renew();
         }
 
         CountArrivals();
         GrantCredit();
         if (_touched.Count == 0)
             return;
-        foreach (var attachment in _touched.ToList())
+        foreach (var leaderSession in _touched.ToList())
         {
-            if (attachment.TryFlush())
-                _touched.Remove(attachment);
+            if (leaderSession.TryFlush())
+                _touched.Remove(leaderSession);
         }
     }
 
-    public void Touch(Attachment attachment)
+    public void Touch(LeaderSession leaderSession)
     {
-        if (_touched.Add(attachment))
+        if (_touched.Add(leaderSession))
             channel.Touch();
     }
 
     /// <inheritdoc cref="IChannel.Post"/>
     public void Post(Action action) => channel.Post(action);
 
-    /// <summary>Resets a feed's credit and buffered deliveries when its attachment starts a new epoch.</summary>
+    /// <summary>Resets a feed's credit and buffered deliveries when its leader session starts a new epoch.</summary>
     public void Restart(Feed feed)
     {
         feed.Forwarded = feed.Granted = default;
@@ -306,25 +306,25 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         _needCredit.Add(feed.Consumer);
     }
 
-    public void OnReport(Attachment attachment, QueueReport report)
+    public void OnReport(LeaderSession leaderSession, QueueReport report)
     {
         if (report.Deliveries.Count == 0 || channel.HasFailed)
             return;
-        session.Permissions.RequireReading(attachment.Queue);
-        if (attachment.Queue.StoresTopic)
+        session.Permissions.RequireReading(leaderSession.Queue);
+        if (leaderSession.Queue.StoresTopic)
         {
             foreach (var delivery in report.Deliveries)
-                session.Permissions.RequireReading(attachment.Queue, new(delivery.Content), session.Topology);
+                session.Permissions.RequireReading(leaderSession.Queue, new(delivery.Content), session.Topology);
         }
 
         var monotonicMs = Node.MonotonicMs;
         foreach (var message in report.Deliveries)
         {
             if (message.Consumer == 0)
-                SendGot(attachment, message, report);
+                SendGot(leaderSession, message, report);
             else
                 _arrivals.Add(
-                    new(attachment.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs, new(BodyPool.Retain(message.Content)))
+                    new(leaderSession.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs, new(BodyPool.Retain(message.Content)))
                 );
         }
 
@@ -334,11 +334,11 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     /// <summary>Cancels the consumers of a queue and detaches from it. The client may still settle its messages.</summary>
     public void OnDeleted(AmqpQueue queue)
     {
-        if (!_attachments.Remove(queue.Id, out var attachments))
+        if (!_leaderSessions.Remove(queue.Id, out var leaderSessions))
             return;
-        attachments[0].Feeds.Values.ToList().ForEach(feed => Cancel(feed.Consumer));
-        attachments.ForEach(attachment => attachment.End());
-        session.CountObjects(-attachments.Count);
+        leaderSessions[0].Feeds.Values.ToList().ForEach(feed => Cancel(feed.Consumer));
+        leaderSessions.ForEach(leaderSession => leaderSession.End());
+        session.CountObjects(-leaderSessions.Count);
     }
 
     /// <summary>Delivers a message with the next delivery tag.</summary>
@@ -359,27 +359,27 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     }
 
     private Task WaitForLeadersAsync(ChannelConsumer consumer) =>
-        session.Waits.UntilAsync(() => consumer.Feeds.TrueForAll(feed => feed.Attachment.IsKnown), "the leader of a queue");
+        session.Waits.UntilAsync(() => consumer.Feeds.TrueForAll(feed => feed.LeaderSession.IsKnown), "the leader of a queue");
 
-    private List<Attachment> AttachmentsOf(AmqpQueue queue)
+    private List<LeaderSession> LeaderSessionsOf(AmqpQueue queue)
     {
-        var attachments = _attachments.GetValueOrDefault(queue.Id) ?? [];
-        for (var count = queue.PartitionCount(Node.Image); attachments.Count < count; )
+        var leaderSessions = _leaderSessions.GetValueOrDefault(queue.Id) ?? [];
+        for (var count = queue.PartitionCount(Node.Image); leaderSessions.Count < count; )
         {
             session.CountObjects(1);
-            attachments.Add(new(queue, attachments.Count, this, session));
-            _attachments[queue.Id] = attachments;
+            leaderSessions.Add(new(queue, leaderSessions.Count, this, session));
+            _leaderSessions[queue.Id] = leaderSessions;
         }
 
-        return attachments;
+        return leaderSessions;
     }
 
     private void AddFeeds(ChannelConsumer consumer)
     {
-        foreach (var attachment in AttachmentsOf(consumer.Queue).Skip(consumer.Feeds.Count))
+        foreach (var leaderSession in LeaderSessionsOf(consumer.Queue).Skip(consumer.Feeds.Count))
         {
-            consumer.Feeds.Add(attachment.Feeds[consumer.Id] = new(consumer, attachment));
-            attachment.Renew();
+            consumer.Feeds.Add(leaderSession.Feeds[consumer.Id] = new(consumer, leaderSession));
+            leaderSession.Renew();
         }
 
         if (consumer.Queue is { IsInMemory: false, Record.OwnsTopic: false })
@@ -400,8 +400,8 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         session.CountObjects(-1);
         foreach (var feed in consumer.Feeds)
         {
-            feed.Attachment.Renew();
-            feed.Attachment.Feeds.Remove(consumer.Id);
+            feed.LeaderSession.Renew();
+            feed.LeaderSession.Feeds.Remove(consumer.Id);
             _passedOver.Remove(feed);
         }
     }
@@ -435,12 +435,12 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             var hasIgnoredExpiry = content.IsDeadLetter && content.Properties.IgnoredExpiryMs is not null;
             content.Release();
             if (message.GroupHash != 0 && !consumer.Browses)
-                feed.Attachment.OwnGroup((uint)message.GroupHash, message.Offset);
+                feed.LeaderSession.OwnGroup((uint)message.GroupHash, message.Offset);
             if (consumer.Browses)
                 feed.Bookmark = message.Bookmark;
             else
                 Track(
-                    new(_lastTag, feed.Attachment, consumer, message.Offset, leaderEpoch)
+                    new(_lastTag, feed.LeaderSession, consumer, message.Offset, leaderEpoch)
                     {
                         HasFailedBefore = message.FailureCount > 0,
                         HasIgnoredExpiry = hasIgnoredExpiry,
@@ -467,10 +467,10 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         _countedBytes = bytes;
     }
 
-    private void SendGot(Attachment attachment, QueueReport.DeliveredMessage got, QueueReport report)
+    private void SendGot(LeaderSession leaderSession, QueueReport.DeliveredMessage got, QueueReport report)
     {
         channel.DeliverOne(++_lastTag, got.IsRedelivered, new(got.Content), report.ReadyCount);
-        Track(new(_lastTag, attachment, Consumer: null, got.Offset, report.LeaderEpoch), _getNoAck!.Value);
+        Track(new(_lastTag, leaderSession, Consumer: null, got.Offset, report.LeaderEpoch), _getNoAck!.Value);
         Charge(1, got.Content.Length);
         _getNoAck = null;
     }
@@ -479,11 +479,11 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
     {
         if (noAck)
         {
-            delivery.Attachment.Settle(delivery.Offset, delivery.LeaderEpoch, Settlement.Accepted);
+            delivery.LeaderSession.Settle(delivery.Offset, delivery.LeaderEpoch, Settlement.Accepted);
             return;
         }
 
-        var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.Attachment.Options.ConsumerTimeoutMs ?? _defaultTimeoutMs;
+        var timeoutMs = delivery.Consumer?.TimeoutMs ?? delivery.LeaderSession.Options.ConsumerTimeoutMs ?? _defaultTimeoutMs;
         delivery.TimeoutAtMs = timeoutMs < 0 ? long.MaxValue : Node.MonotonicMs + timeoutMs;
         Unsettled.Add(delivery);
         delivery.Consumer?.UnsettledCount += 1;
@@ -513,7 +513,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             {
                 if (favoured is not null && feed != favoured)
                     continue;
-                var getsNoBytes = isBusy || feed.Attachment.WaitsForRoom;
+                var getsNoBytes = isBusy || feed.LeaderSession.WaitsForRoom;
                 var share = Math.Max(1, bytes / Math.Max(consumer.Feeds.Count, _byTag.Count / 4));
                 var count = feed.Forwarded.Count + room;
                 // A delivery alone changes no count, and causes no update while enough bytes are left.
@@ -521,7 +521,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
                     continue;
                 // The leader must know the room of a busy consumer too, because a length limit spares those messages.
                 feed.Granted = (count, getsNoBytes ? feed.Granted.Bytes : feed.Forwarded.Bytes + share);
-                feed.Attachment.Grant(consumer.Id, feed.Granted, room == UnlimitedRoom ? feed.Forwarded.Count + UnlimitedReserve : count);
+                feed.LeaderSession.Grant(consumer.Id, feed.Granted, room == UnlimitedRoom ? feed.Forwarded.Count + UnlimitedReserve : count);
             }
         }
 

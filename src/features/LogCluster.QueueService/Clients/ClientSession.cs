@@ -133,7 +133,7 @@ internal sealed class ClientSession
     }
 
     /// <summary>
-    /// Charges channels, consumers and attachments to the user's memory share. Throws <see cref="AmqpException"/> if the share is
+    /// Charges channels, consumers and leader sessions to the user's memory share. Throws <see cref="AmqpException"/> if the share is
     /// exhausted.
     /// </summary>
     public void CountObjects(int change)

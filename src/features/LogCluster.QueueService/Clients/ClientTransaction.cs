@@ -162,9 +162,9 @@ public sealed class ClientTransaction
 
         // A requeue needs no prepare, because a crash has the same effect.
         var final = _settlements.Where(one =>
-            one.Delivery is { Pending: Settlement.Accepted } or { Pending: Settlement.Rejected, Attachment.Options.KeepsRejected: false }
+            one.Delivery is { Pending: Settlement.Accepted } or { Pending: Settlement.Rejected, LeaderSession.Options.KeepsRejected: false }
         );
-        foreach (var source in final.GroupBy(one => one.Delivery.Attachment))
+        foreach (var source in final.GroupBy(one => one.Delivery.LeaderSession))
         {
             _session.Permissions.RequireReading(source.Key.Queue);
             var settled = plan.WorkOf(source.Key.Queue, source.Key.Partition).Settled;
@@ -172,7 +172,7 @@ public sealed class ClientTransaction
                 settled.Add(
                     new()
                     {
-                        Attachment = source.Key.Id,
+                        LeaderSession = source.Key.Id,
                         Offset = delivery.Offset,
                         LeaderEpoch = delivery.LeaderEpoch,
                         Outcome = (sbyte)delivery.Pending!,

@@ -7,7 +7,7 @@ namespace LogCluster.QueueService.Clients;
 /// Limits the memory of deliveries to one client, from their arrival on this node until they are written to the socket. Credit alone
 /// cannot, because the last message may have any size. A connection may use as much of its user's share as it leaves free.
 /// <para>
-/// A report that does not fit is dropped, and its messages are requeued. Its attachment gets no credit until memory for that report is
+/// A report that does not fit is dropped, and its messages are requeued. Its leader session gets no credit until memory for that report is
 /// reserved. Messages therefore wait in their queues, and nothing that holds memory waits for more.
 /// </para>
 /// Only <see cref="TryAdmit"/> may be called outside the strand.
@@ -47,8 +47,8 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     private readonly int _chargedBytesMax = Knob.Of(1 << 30, name: "OutflowBytesMax");
 
     private readonly Lock _lock = new();
-    private readonly Queue<(Attachment Attachment, int Bytes)> _refused = new();
-    private readonly List<(Attachment Attachment, int Bytes, long EndMs, bool AwaitsLeader)> _reservations = [];
+    private readonly Queue<(LeaderSession LeaderSession, int Bytes)> _refused = new();
+    private readonly List<(LeaderSession LeaderSession, int Bytes, long EndMs, bool AwaitsLeader)> _reservations = [];
 
     /// <summary>The total bytes of reports, reservations and unsent frames.</summary>
     private long _heldBytes;
@@ -74,11 +74,11 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     /// <summary>
     /// Tries to reserve memory for a report. On success, the caller must release it with <see cref="Count"/>. Thread-safe.
     /// </summary>
-    public bool TryAdmit(Attachment attachment, int bytes)
+    public bool TryAdmit(LeaderSession leaderSession, int bytes)
     {
         lock (_lock)
         {
-            var reservedBytes = _reservations.Count > 0 ? TakeReservation(attachment) : 0;
+            var reservedBytes = _reservations.Count > 0 ? TakeReservation(leaderSession) : 0;
             if (_isClosed || (reservedBytes < bytes && !TryCover(bytes)))
                 return false;
             _heldBytes += bytes;
@@ -105,10 +105,10 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
             _heldBytes += change;
     }
 
-    /// <summary>Calls <see cref="Attachment.Resume"/> once memory is reserved for the dropped report.</summary>
-    public void WaitForRoom(Attachment attachment, int bytes) => _refused.Enqueue((attachment, bytes));
+    /// <summary>Calls <see cref="LeaderSession.Resume"/> once memory is reserved for the dropped report.</summary>
+    public void WaitForRoom(LeaderSession leaderSession, int bytes) => _refused.Enqueue((leaderSession, bytes));
 
-    /// <summary>Expires reservations, updates the budget and resumes waiting attachments. Call it at the end of each turn.</summary>
+    /// <summary>Expires reservations, updates the budget and resumes waiting leader sessions. Call it at the end of each turn.</summary>
     /// <param name="unsentBytes">The frames that the socket has not taken yet.</param>
     public void Flush(long unsentBytes)
     {
@@ -155,9 +155,9 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
         _chargedBytes = bytes;
     }
 
-    private int TakeReservation(Attachment attachment)
+    private int TakeReservation(LeaderSession leaderSession)
     {
-        var index = _reservations.FindIndex(reservation => reservation.Attachment == attachment);
+        var index = _reservations.FindIndex(reservation => reservation.LeaderSession == leaderSession);
         if (index < 0)
             return 0;
         var bytes = _reservations[index].Bytes;
@@ -170,16 +170,16 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     {
         for (var i = _reservations.Count - 1; i >= 0; i--)
         {
-            var (attachment, bytes, endMs, awaitsLeader) = _reservations[i];
-            if (awaitsLeader && attachment is { WaitsForRoom: false, IsKnown: true })
+            var (leaderSession, bytes, endMs, awaitsLeader) = _reservations[i];
+            if (awaitsLeader && leaderSession is { WaitsForRoom: false, IsKnown: true })
             {
-                var doublings = Math.Clamp(attachment.RefusalCount - 1, 0, ReservationDoublingsMax);
+                var doublings = Math.Clamp(leaderSession.RefusalCount - 1, 0, ReservationDoublingsMax);
                 endMs = session.Node.MonotonicMs + (ReservationMsMin << doublings) + (bytes / ReservationBytesPerMs);
-                _reservations[i] = (attachment, bytes, endMs, AwaitsLeader: false);
+                _reservations[i] = (leaderSession, bytes, endMs, AwaitsLeader: false);
             }
 
-            if (attachment.HasEnded || endMs <= session.Node.MonotonicMs)
-                _ = TakeReservation(attachment);
+            if (leaderSession.HasEnded || endMs <= session.Node.MonotonicMs)
+                _ = TakeReservation(leaderSession);
             else
                 session.Alarm.WakeBy(endMs);
         }
@@ -189,7 +189,7 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
     {
         while (!_isAcquiring && _refused.TryPeek(out var next))
         {
-            if (next.Attachment.HasEnded)
+            if (next.LeaderSession.HasEnded)
             {
                 _refused.Dequeue();
             }
@@ -231,9 +231,9 @@ internal sealed class OutboundLimiter(MemoryBudget budget, ClientSession session
 
     private void ReserveNext()
     {
-        var (attachment, bytes) = _refused.Dequeue();
-        _reservations.Add((attachment, bytes, session.Node.MonotonicMs + LeaderResponseMsMax, AwaitsLeader: true));
+        var (leaderSession, bytes) = _refused.Dequeue();
+        _reservations.Add((leaderSession, bytes, session.Node.MonotonicMs + LeaderResponseMsMax, AwaitsLeader: true));
         _heldBytes += bytes;
-        attachment.Resume();
+        leaderSession.Resume();
     }
 }

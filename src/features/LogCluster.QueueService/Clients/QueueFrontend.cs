@@ -14,7 +14,7 @@ namespace LogCluster.QueueService.Clients;
 /// <summary>The node services shared by all AMQP connections. Thread-safe.</summary>
 internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, NodeLinks Links, WriterTable Writers)
 {
-    /// <summary>The attachments of channels to queues, and the consumers of direct replies.</summary>
+    /// <summary>The leader sessions of channels to queues, and the consumers of direct replies.</summary>
     public Registry<ILinkReceiver> Addresses { get; } = new();
 
     public Registry<IOpenConnection> Connections { get; } = new();
@@ -39,9 +39,9 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     private void OnReport(QueueReport report, Incoming message)
     {
-        if (Addresses.Find(report.Attachment) is Attachment attachment)
+        if (Addresses.Find(report.LeaderSession) is LeaderSession leaderSession)
         {
-            attachment.OnMessage(message);
+            leaderSession.OnMessage(message);
             return;
         }
 
@@ -64,9 +64,9 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     private void OnRollCall(QueueRollCall request, Incoming call)
     {
-        var attachments = Addresses.All.OfType<Attachment>().Where(one => one.IsTo(request.Queue, request.Partition)).ToList();
-        attachments.ForEach(attachment => attachment.RetryNow());
-        Links.Respond(call, new QueueRollCall { Attachments = attachments.ConvertAll(attachment => attachment.Id) });
+        var leaderSessions = Addresses.All.OfType<LeaderSession>().Where(one => one.IsTo(request.Queue, request.Partition)).ToList();
+        leaderSessions.ForEach(leaderSession => leaderSession.RetryNow());
+        Links.Respond(call, new QueueRollCall { LeaderSessions = leaderSessions.ConvertAll(leaderSession => leaderSession.Id) });
     }
 }
 

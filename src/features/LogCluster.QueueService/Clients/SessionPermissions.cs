@@ -35,7 +35,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     public string AsOwner(bool isUnderPermission) =>
         isUnderPermission && node.Authorizer.Policy is not null
             ? RouteOwner.ForVirtualHost(caller)
-            : $"{StandingWork.AsOwner(caller, node.Authorizer.Policy is not null)}";
+            : $"{RoutePermissions.AsOwner(caller, node.Authorizer.Policy is not null)}";
 
     /// <summary>Returns the owner for a route from one queue or exchange to another.</summary>
     public string AsOwnerOfRoute(Protection source, Protection target) =>

@@ -17,7 +17,7 @@ internal sealed class UnsettledDeliveries
 
     public IEnumerable<UnsettledDelivery> All => _inOrder;
 
-    public IEnumerable<UnsettledDelivery> Of(Attachment attachment) => _inOrder.Where(delivery => delivery.Attachment == attachment);
+    public IEnumerable<UnsettledDelivery> Of(LeaderSession leaderSession) => _inOrder.Where(delivery => delivery.LeaderSession == leaderSession);
 
     public bool Contains(UnsettledDelivery delivery) => _byTag.ContainsKey(delivery.Tag);
 
@@ -36,7 +36,7 @@ internal sealed class UnsettledDeliveries
         TimeoutCheckAtMs = long.MaxValue;
         var first = _inOrder.MinBy(delivery => delivery.TimeoutAtMs);
         if (first?.TimeoutAtMs <= monotonicMs)
-            throw AmqpException.Precondition($"delivery acknowledgement timed out for a message of {first.Attachment.Queue}");
+            throw AmqpException.Precondition($"delivery acknowledgement timed out for a message of {first.LeaderSession.Queue}");
         TimeoutCheckAtMs = first?.TimeoutAtMs ?? long.MaxValue;
     }
 
@@ -61,7 +61,7 @@ internal sealed class UnsettledDeliveries
 }
 
 /// <param name="Consumer">Null for basic.get.</param>
-internal sealed record UnsettledDelivery(ulong Tag, Attachment Attachment, ChannelConsumer? Consumer, long Offset, int LeaderEpoch)
+internal sealed record UnsettledDelivery(ulong Tag, LeaderSession LeaderSession, ChannelConsumer? Consumer, long Offset, int LeaderEpoch)
 {
     /// <summary>The settlement to apply if the open transaction commits.</summary>
     public Settlement? Pending { get; set; }

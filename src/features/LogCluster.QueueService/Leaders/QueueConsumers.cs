@@ -81,15 +81,15 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>Applies a channel's update. Returns false if its epoch is stale.</summary>
     public bool TryUpdate(NodeId from, QueueUpdate update)
     {
-        var channel = _channels.GetValueOrDefault(update.Attachment);
+        var channel = _channels.GetValueOrDefault(update.LeaderSession);
         if (update.State is { } state && update.Epoch > (channel?.Epoch ?? 0))
         {
-            _channels[update.Attachment] = channel ??= new(update.Attachment, from);
+            _channels[update.LeaderSession] = channel ??= new(update.LeaderSession, from);
             BeginEpoch(channel, update, state);
         }
         else if (update.Epoch != channel?.Epoch)
         {
-            ReportTo(new(update.Attachment, from) { Epoch = update.Epoch }).IsLost = true;
+            ReportTo(new(update.LeaderSession, from) { Epoch = update.Epoch }).IsLost = true;
             return false;
         }
 
@@ -103,8 +103,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
                     Annotate(settled);
             }
 
-            var verdicts = update.Settled.Where(one => channel.IsNew(one) && store.IsSame(one.Offset, one.LeaderEpoch));
-            Settle(channel, verdicts.Select(one => (one.Offset, (Settlement)one.Outcome)));
+            var outcomes = update.Settled.Where(one => channel.IsNew(one) && store.IsSame(one.Offset, one.LeaderEpoch));
+            Settle(channel, outcomes.Select(one => (one.Offset, (Settlement)one.Outcome)));
             Unstored.Add(channel);
         }
 
@@ -194,7 +194,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private GetOutcome TryAnswer(QueueUpdate request)
     {
-        if (!_channels.TryGetValue(request.Attachment, out var channel) || channel.Epoch != request.Epoch)
+        if (!_channels.TryGetValue(request.LeaderSession, out var channel) || channel.Epoch != request.Epoch)
             return GetOutcome.Answered;
         var outcome = store.Drive(window => request.Drains ? CheckDrained(window, channel) : ChooseOne(window, channel));
         if (outcome != GetOutcome.Answered)
@@ -221,7 +221,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         (facts.Consumers, facts.IsFull) = (ConsumerCount, store.IsFull);
         WithCursors(cursors => facts.HasOnlyUnmatched = cursors.HasOnlyUnmatched);
         if (_turns.SingleActive is { } active)
-            (facts.ActiveAttachment, facts.ActiveConsumer) = (active.Channel.Id, active.Id);
+            (facts.ActiveLeaderSession, facts.ActiveConsumer) = (active.Channel.Id, active.Id);
         var reservedCount =
             _withReserved.Sum(consumer => consumer.Reserved!.Count) + store.Drive(window => window.Consumers.Prepared.Count);
         Invariant.Check(facts.Unacknowledged == reservedCount + _channels.Values.Sum(channel => channel.Unacknowledged.Count));
@@ -343,7 +343,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
 
     private long IfAhead(long monotonicMs) => monotonicMs > node.MonotonicMs ? monotonicMs : long.MaxValue;
 
-    private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.AttachmentState state)
+    private void BeginEpoch(AttachedChannel channel, QueueUpdate update, QueueUpdate.LeaderSessionState state)
     {
         var claimedGroups = channel.Epoch == 0 ? state.Groups : [];
         channel.Epoch = update.Epoch;
@@ -397,8 +397,8 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
         WithCursors(cursors => cursors.Attach(channel, claimedGroups));
     }
 
-    private void Settle(AttachedChannel channel, IEnumerable<(long Offset, Settlement Outcome)> verdicts) =>
-        Meter.Add(QueueEvent.Ack, store.Drive(window => window.Consumers.Settle(channel, verdicts)));
+    private void Settle(AttachedChannel channel, IEnumerable<(long Offset, Settlement Outcome)> outcomes) =>
+        Meter.Add(QueueEvent.Ack, store.Drive(window => window.Consumers.Settle(channel, outcomes)));
 
     private void Drop(AttachedChannel channel)
     {
@@ -600,7 +600,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
             return open;
         var report = new QueueReport
         {
-            Attachment = channel.Id,
+            LeaderSession = channel.Id,
             Epoch = channel.Epoch,
             LeaderEpoch = store.LeaderEpoch,
         };

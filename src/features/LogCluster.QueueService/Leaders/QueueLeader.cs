@@ -211,13 +211,13 @@ internal sealed class QueueLeader
             {
                 commands.Add(command);
                 if (command is Command.Receive({ Body: QueueUpdate { State: not null } update }))
-                    heard.Add(update.Attachment);
+                    heard.Add(update.LeaderSession);
             }
         }
 
         return commands;
 
-        bool IsHeard(QueueRollCall? response) => response is not null && heard.IsSupersetOf(response.Attachments);
+        bool IsHeard(QueueRollCall? response) => response is not null && heard.IsSupersetOf(response.LeaderSessions);
     }
 
     private async ValueTask TurnAsync()

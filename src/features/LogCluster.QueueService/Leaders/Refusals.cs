@@ -16,7 +16,7 @@ internal static class Refusals
                 message.From,
                 new QueueReport
                 {
-                    Attachment = update.Attachment,
+                    LeaderSession = update.LeaderSession,
                     Epoch = update.Epoch,
                     IsLost = true,
                 }

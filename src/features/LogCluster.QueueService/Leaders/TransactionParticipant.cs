@@ -84,7 +84,7 @@ internal sealed class TransactionParticipant(
             return ErrorCode.InvalidRecordState;
         foreach (var settled in enlisted.Where(settled => !settled.Annotations.IsEmpty))
             consumers.Annotate(new() { Offset = settled.Offset, Annotations = settled.Annotations });
-        var owners = enlisted.Select(settled => (settled.Offset, settled.Attachment)).ToHashSet();
+        var owners = enlisted.Select(settled => (settled.Offset, settled.LeaderSession)).ToHashSet();
         var settlements = enlisted.ConvertAll(settled => (settled.Offset, (Settlement)settled.Outcome));
         var isOnePhase = transactionalId is null;
         return store.Drive(window =>

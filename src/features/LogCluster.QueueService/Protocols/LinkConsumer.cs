@@ -125,17 +125,17 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
         if (outcome == Settlement.Undeliverable)
         {
             // Qpid JMS reports this outcome for any message whose absolute expiry time has passed.
-            var options = delivery.Attachment.Options;
+            var options = delivery.LeaderSession.Options;
             if (delivery.HasIgnoredExpiry && options is { DeadLetterExchange: null, KeepsRejected: false })
             {
-                RetainDeadLetter(delivery.Attachment.Queue, transaction);
+                RetainDeadLetter(delivery.LeaderSession.Queue, transaction);
                 return;
             }
 
             outcome = options.OwnDeadLetterQueue is not null && transaction is null ? outcome : Settlement.Rejected;
         }
 
-        var isDropped = annotations.IsMap && !delivery.Attachment.HasRoomForAnnotations;
+        var isDropped = annotations.IsMap && !delivery.LeaderSession.HasRoomForAnnotations;
         if (isDropped)
             Session.Node.Metrics?.DroppedAnnotations.Add(1);
         var encoded = isDropped ? [] : ConsumerAnnotations.Encode(annotations);

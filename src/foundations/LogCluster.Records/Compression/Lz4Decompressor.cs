@@ -32,8 +32,8 @@ internal sealed unsafe class Lz4Decompressor : Decompressor
     {
         consumed = 0;
         written = 0;
-        if (!_headerChecked && CheckHeader(source) is var verdict && verdict != DecompressStatus.Ended)
-            return verdict;
+        if (!_headerChecked && CheckHeader(source) is var outcome && outcome != DecompressStatus.Ended)
+            return outcome;
         _headerChecked = true;
         fixed (byte* from = source)
         fixed (byte* to = destination)

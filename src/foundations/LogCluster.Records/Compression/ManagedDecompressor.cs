@@ -20,8 +20,8 @@ internal sealed class ManagedDecompressor(CompressionCodec codec) : Decompressor
     protected override DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
         (consumed, written) = (0, 0);
-        if (codec == CompressionCodec.Lz4 && Lz4Decompressor.CheckHeader(source) is var verdict and not DecompressStatus.Ended)
-            return verdict;
+        if (codec == CompressionCodec.Lz4 && Lz4Decompressor.CheckHeader(source) is var outcome and not DecompressStatus.Ended)
+            return outcome;
         try
         {
             _decoder ??= Open(new MemoryStream(source.ToArray()));

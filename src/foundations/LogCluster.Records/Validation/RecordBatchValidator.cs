@@ -32,15 +32,15 @@ public static class RecordBatchValidator
         var rejected = FindBatch(records.Span, produceVersion, out var batch);
         if (rejected is null)
             rejected = CheckIntegrity(batch, options, origin, trustsChecksum) ?? CheckHeader(batch.Header, options, origin);
-        if (rejected is { } verdict)
-            return verdict;
+        if (rejected is { } outcome)
+            return outcome;
 
         using var walker = new RecordWalker(batch, options, wallClockMs);
         var walk = walker.Run();
         var target = options.Codec ?? batch.Header.Codec;
         rejected = CheckRecords(walk, isStoredAsSent: target == CompressionCodec.None && !batch.Header.IsCompressed);
-        if (rejected is { } recordsVerdict)
-            return recordsVerdict;
+        if (rejected is { } recordsOutcome)
+            return recordsOutcome;
         return target == batch.Header.Codec && walk.IsPortable
             ? new ValidatedBatch(records[..batch.SizeBytes], rented: null, batch.Header, walk, options.TimestampType)
             : Recompressor.Recompress(batch, walk, target, options);

@@ -21,7 +21,7 @@ public static class GroupEvaluator
     private const int QueueGrowthWindows = 3;
 
     /// <param name="memory">It includes the sample.</param>
-    public static GroupVerdict Judge(GroupSample group, GroupMemory memory)
+    public static GroupStatus Judge(GroupSample group, GroupMemory memory)
     {
         var loop = FindLoop(group, memory);
         var owners = group
@@ -45,8 +45,8 @@ public static class GroupEvaluator
                     sizes[partition.Id.Topic]
                 ).Judge()
             )
-            .OrderByDescending(verdict => verdict.Condition)
-            .ThenByDescending(verdict => verdict.Sample.Lag.Records)
+            .OrderByDescending(status => status.Condition)
+            .ThenByDescending(status => status.Sample.Lag.Records)
             .ToList();
         // A long deployment rebalances all the time, too, but new members keep coming.
         var isEndless = group.AtMs - memory.RebalancingSinceMs >= memory.WindowMs && !HasNewMember(group, memory);
@@ -60,7 +60,7 @@ public static class GroupEvaluator
                 Condition.IdleMembers,
             _ => Condition.Healthy,
         };
-        return new(group, partitions.Select(verdict => verdict.Condition).Append(own).Max(), partitions)
+        return new(group, partitions.Select(status => status.Condition).Append(own).Max(), partitions)
         {
             Culprit = loop is [var first, ..] ? first.Client : memory.Awaited,
             JoinCount = loop.Count,
@@ -104,7 +104,7 @@ public static class GroupEvaluator
                 )
             );
 
-        public PartitionVerdict Judge()
+        public PartitionStatus Judge()
         {
             var condition = partition.Lag switch
             {

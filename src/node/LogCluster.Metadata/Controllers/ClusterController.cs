@@ -168,7 +168,7 @@ public sealed class ClusterController : IStateMachine
         new ConfigAlteration(Image, _state.Defaults.Config, ClaimsOf(caller), isOfNode: false).Decide(request);
 
     private OwnerClaims ClaimsOf(Caller? caller) =>
-        new(StandingWork.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));
+        new(RoutePermissions.AsOwner(caller, _state.Defaults.Config.AuthorizerClassName is { Length: > 0 }));
 
     public Decision<AlterUserScramCredentialsResponse> AlterCredentials(AlterUserScramCredentialsRequest request) =>
         ScramAlteration.Decide(Image, request);

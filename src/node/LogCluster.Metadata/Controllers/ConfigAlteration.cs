@@ -102,9 +102,9 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
         // The caller becomes the owner of the dead-lettering. Otherwise it could read records with the previous owner's permissions.
         if (
             resource.Type == ConfigResource.GroupType
-            && StandingWork.StartsCopyingExpired(new(node, old), new(node, values.ToImmutableSortedDictionary(StringComparer.Ordinal)))
+            && RoutePermissions.StartsCopyingExpired(new(node, old), new(node, values.ToImmutableSortedDictionary(StringComparer.Ordinal)))
         )
-            named = named.Append((StandingWork.DeadLetterKey, values.GetValueOrDefault(StandingWork.DeadLetterKey)));
+            named = named.Append((RoutePermissions.DeadLetterKey, values.GetValueOrDefault(RoutePermissions.DeadLetterKey)));
         List<ConfigRecord> changes =
         [
             .. values

@@ -6,8 +6,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Makes the sender of a request the owner of the <see cref="StandingWork"/> that it adds. The other entries of a list keep their owners,
-/// so an operator who adds a binding does not lend its permissions to those of a tenant.
+/// Makes the sender of a request the owner of the <see cref="RoutePermissions"/> that it adds. The other entries of a list keep their
+/// owners, so an operator who adds a binding does not lend its permissions to those of a tenant.
 /// </summary>
 /// <param name="owner">Null claims nothing.</param>
 internal sealed class OwnerClaims(Caller? owner)
@@ -25,7 +25,7 @@ internal sealed class OwnerClaims(Caller? owner)
                     ConfigDefinition.SplitList(value ?? "").Except(ConfigDefinition.SplitList(old ?? ""), StringComparer.Ordinal)
                 )
                 : value;
-        return Claim(resource.ToRecord(key, value), StandingWork.TopicsOf(key, added));
+        return Claim(resource.ToRecord(key, value), RoutePermissions.TopicsOf(key, added));
     }
 
     /// <summary>
@@ -35,7 +35,7 @@ internal sealed class OwnerClaims(Caller? owner)
     public ConfigRecord? TakeOver(MetadataImage image, ConfigResource resource, string key, string? named)
     {
         var owners = image.Owners.Of(resource);
-        var foreign = StandingWork.TopicsOf(key, named).Where(topic => $"{owners.GetValueOrDefault(topic)}" != $"{owner}");
+        var foreign = RoutePermissions.TopicsOf(key, named).Where(topic => $"{owners.GetValueOrDefault(topic)}" != $"{owner}");
         var record = Claim(resource.ToRecord(key, image.ConfigsOf(resource).GetValueOrDefault(key)), foreign);
         return record.Owners.Count > 0 ? record : null;
     }

@@ -5,8 +5,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// The principals that own <see cref="StandingWork"/>, such as bindings and dead-lettering. Each owner is stored in a tagged field of the
-/// setting's record, which Kafka and older nodes ignore. Immutable.
+/// The principals that own <see cref="RoutePermissions"/>, such as bindings and dead-lettering. Each owner is stored in a tagged field of
+/// the setting's record, which Kafka and older nodes ignore. Immutable.
 /// </summary>
 public sealed class OwnerImage
 {
@@ -32,7 +32,7 @@ public sealed class OwnerImage
 
         if (owners.IsEmpty)
             return this;
-        var named = values.SelectMany(setting => StandingWork.TopicsOf(setting.Key, setting.Value));
+        var named = values.SelectMany(setting => RoutePermissions.TopicsOf(setting.Key, setting.Value));
         owners = owners.RemoveRange(owners.Keys.Except(named, StringComparer.Ordinal));
         return owners.IsEmpty ? Without(resource) : new(_owners.SetItem(resource, owners));
     }
@@ -46,7 +46,7 @@ public sealed class OwnerImage
         if (_owners.TryGetValue(resource, out var owners))
             record.Owners =
             [
-                .. from topic in StandingWork.TopicsOf(key, value).Distinct(StringComparer.Ordinal)
+                .. from topic in RoutePermissions.TopicsOf(key, value).Distinct(StringComparer.Ordinal)
                 where owners.ContainsKey(topic)
                 group topic by owners[topic] into owned
                 select new ConfigRecord.Ownership { Owner = $"{owned.Key}", Topics = [.. owned] },

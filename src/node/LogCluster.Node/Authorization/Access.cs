@@ -133,7 +133,7 @@ public readonly struct Access
         return bits;
     }
 
-    /// <summary>Checks the permissions for the <see cref="StandingWork"/> in the settings of a new topic.</summary>
+    /// <summary>Checks the permissions for the <see cref="RoutePermissions"/> in the settings of a new topic.</summary>
     public Fault? CheckWorkOfNew(string topic, List<(string Key, string? Value)> settings) =>
         CheckWork(
             ConfigResource.Topic(topic),
@@ -142,12 +142,12 @@ public readonly struct Access
         );
 
     /// <summary>
-    /// Checks the permissions for the <c>StandingWork</c> in the new settings of an existing resource. A topic that this node does not know
-    /// yet is rejected, because it could be an exchange with an unknown source.
+    /// Checks the permissions for the <c>RoutePermissions</c> in the new settings of an existing resource. A topic that this node does not
+    /// know yet is rejected, because it could be an exchange with an unknown source.
     /// </summary>
     public Fault? CheckAddedWork(ConfigResource resource, List<(string Key, string? Value)> settings)
     {
-        if (IsUnlimited || !settings.Exists(setting => StandingWork.TopicsOf(setting.Key, setting.Value).Any()))
+        if (IsUnlimited || !settings.Exists(setting => RoutePermissions.TopicsOf(setting.Key, setting.Value).Any()))
             return null;
         var image = _authorizer.Image;
         return CheckWork(resource, settings, image?.SourceOf(resource))
@@ -201,8 +201,8 @@ public readonly struct Access
     {
         var permissions =
             from setting in settings
-            from topic in StandingWork.TopicsOf(setting.Key, setting.Value)
-            from right in StandingWork.PermissionsFor(resource, setting.Key, topic, source)
+            from topic in RoutePermissions.TopicsOf(setting.Key, setting.Value)
+            from right in RoutePermissions.PermissionsFor(resource, setting.Key, topic, source)
             select right;
         foreach (var (operation, topic) in permissions)
         {

@@ -10,7 +10,7 @@ namespace LogCluster.Node.Groups;
 /// Monitors the groups that this node coordinates: samples them, tracks their progress and evaluates their status. A new coordinator starts
 /// without history. Thread-safe.
 /// </summary>
-public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int verdictsMax, TimeProvider time)
+public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int statusesMax, TimeProvider time)
 {
     /// <summary>
     /// The number of partitions, about 5 MB, after which a request receives no further group statuses. The client retries for the rest.
@@ -30,7 +30,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     private volatile GroupSampler? _sampler;
 
     /// <summary>The most urgent statuses of the latest sampling round.</summary>
-    public IReadOnlyList<(string Group, Condition Condition)> Verdicts { get; private set; } = [];
+    public IReadOnlyList<(string Group, Condition Condition)> Statuses { get; private set; } = [];
 
     private long WallClockMs => time.WallClockMs();
 
@@ -46,16 +46,16 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
     /// Returns diagnostics for distinct groups, in the order given. An entry is null if this node cannot currently serve the group.
     /// </summary>
     /// <param name="isVisible">Selects the topics that the caller may see. The status is based only on these topics.</param>
-    public async Task<List<GroupNotes?>> NotesOfAsync(List<string> groupIds, bool withVerdicts, Func<string, bool> isVisible)
+    public async Task<List<GroupNotes?>> NotesOfAsync(List<string> groupIds, bool withStatuses, Func<string, bool> isVisible)
     {
-        var verdicts = withVerdicts && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [];
-        return await groupIds.Select(groupId => NotesOfAsync(groupId, verdicts.GetValueOrDefault(groupId), isVisible)).InOrderAsync();
+        var statuses = withStatuses && _sampler is { } sampler ? await JudgeNowAsync(groupIds, sampler, isVisible) : [];
+        return await groupIds.Select(groupId => NotesOfAsync(groupId, statuses.GetValueOrDefault(groupId), isVisible)).InOrderAsync();
     }
 
     /// <summary>
     /// Evaluates group statuses from a fresh sample, so that a caller sees its own offset reset. Only periodic samples enter the history.
     /// </summary>
-    private async Task<Dictionary<string, GroupVerdict>> JudgeNowAsync(
+    private async Task<Dictionary<string, GroupStatus>> JudgeNowAsync(
         List<string> groupIds,
         GroupSampler sampler,
         Func<string, bool> isVisible
@@ -72,20 +72,20 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
             );
     }
 
-    private async Task<GroupNotes?> NotesOfAsync(string groupId, GroupVerdict? verdict, Func<string, bool> isVisible)
+    private async Task<GroupNotes?> NotesOfAsync(string groupId, GroupStatus? status, Func<string, bool> isVisible)
     {
         var summary = await groups.SummarizeAsync(groupId);
         if (await groups.ChangesOfAsync(groupId) is not { } changes)
             return null;
         return new()
         {
-            WallClockMs = verdict?.Sample.AtMs ?? WallClockMs,
+            WallClockMs = status?.Sample.AtMs ?? WallClockMs,
             WindowMs = windowMs,
             IsHeld = summary is { IsHeld: true },
             IsHoldEffective = summary is { IsHoldEffective: true },
             ExpectedDelayMs = summary?.ExpectedDelayMs ?? 0,
             Lags = _lags.Of(groupId, isVisible),
-            Verdict = verdict?.ToNote() ?? new(),
+            Status = status?.ToNote() ?? new(),
             Changes = changes.ConvertAll(change => new GroupNotes.Change
             {
                 Value = VersionPrefix.Encode(
@@ -115,7 +115,7 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
             _memories.Keys.Except(groupIds, StringComparer.Ordinal).ToList().ForEach(gone => _memories.Remove(gone));
         _lags.KeepOnly(groupIds);
         var (sampled, resting) = _turns.Next(listed.Groups.Select(group => (group.GroupId, HasMembers: group.GroupState != "Empty")));
-        var verdicts = resting.ConvertAll(groupId => (Group: groupId, Condition: Condition.Stopped));
+        var statuses = resting.ConvertAll(groupId => (Group: groupId, Condition: Condition.Stopped));
         foreach (var some in sampled.Chunk(GroupsPerStep))
         {
             foreach (var sample in await sampler.SampleAsync(some, NeedsRecord))
@@ -123,18 +123,18 @@ public sealed class GroupMonitor(GroupCoordinator groups, long windowMs, int ver
                 _lags.Add(sample);
                 var condition = GroupEvaluator.Judge(sample, Change(sample.Group, memory => memory.After(sample))).Condition;
                 _turns.OnJudged(sample.Group, condition);
-                verdicts.Add((sample.Group, condition));
+                statuses.Add((sample.Group, condition));
             }
         }
 
         if (_turns.IsWindowOver)
             sampler.ForgetUnused();
-        Verdicts =
+        Statuses =
         [
-            .. verdicts
-                .OrderByDescending(verdict => verdict.Condition)
-                .ThenBy(verdict => verdict.Group, StringComparer.Ordinal)
-                .Take(verdictsMax),
+            .. statuses
+                .OrderByDescending(status => status.Condition)
+                .ThenBy(status => status.Group, StringComparer.Ordinal)
+                .Take(statusesMax),
         ];
     }
 

@@ -16,8 +16,8 @@ public sealed class GroupReports
     public GroupReports(GroupCoordinator groups, GroupSampler sampler, GroupMonitor monitor) =>
         (_groups, _sampler, _monitor) = (groups, sampler, monitor);
 
-    /// <inheritdoc cref="GroupMonitor.Verdicts"/>
-    public IReadOnlyList<(string Group, Condition Condition)> Verdicts => _monitor.Verdicts;
+    /// <inheritdoc cref="GroupMonitor.Statuses"/>
+    public IReadOnlyList<(string Group, Condition Condition)> Statuses => _monitor.Statuses;
 
     public async Task<ListGroupsResponse> ListAsync() => await _groups.ListGroupsAsync(new ListGroupsRequest());
 

@@ -5,8 +5,8 @@ using LogCluster.Node.Authorization;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// Enforces an owner's permissions and quotas on the steps of its <see cref="StandingWork"/> that precede a write, such as reading a source
-/// topic. Work without an owner is unrestricted. Thread-safe.
+/// Enforces an owner's permissions and quotas on the steps of its <see cref="RoutePermissions"/> that precede a write, such as reading a
+/// source topic. Work without an owner is unrestricted. Thread-safe.
 /// </summary>
 public sealed class OwnerGuard(RecordContext node)
 {

@@ -97,7 +97,7 @@ internal sealed class ShareSessionClient(Cluster cluster, NodeId leader, string 
     private static ShareAcknowledgeRequest.AcknowledgePartition Acknowledge(
         int partition,
         SortedDictionary<long, Held> offsets,
-        AcknowledgeType verdict
+        AcknowledgeType outcome
     )
     {
         var result = new ShareAcknowledgeRequest.AcknowledgePartition { PartitionIndex = partition };
@@ -106,7 +106,7 @@ internal sealed class ShareSessionClient(Cluster cluster, NodeId leader, string 
             var type = (sbyte)(
                 held switch
                 {
-                    Held.Returned => verdict,
+                    Held.Returned => outcome,
                     Held.Surplus => AcknowledgeType.Release,
                     _ => AcknowledgeType.Gap,
                 }

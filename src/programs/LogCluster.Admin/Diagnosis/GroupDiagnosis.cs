@@ -23,10 +23,10 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
         groups = [.. groups.DistinctBy(group => group.Group, StringComparer.Ordinal)];
         var judged = new List<DiagnosedGroup>();
         var unjudged = new List<(GroupDescription, GroupNotes?)>();
-        foreach (var (group, notes) in groups.Zip(await admin.Notes.WithVerdictsAsync(groups)))
+        foreach (var (group, notes) in groups.Zip(await admin.Notes.WithStatusesAsync(groups)))
         {
-            if (notes is { Verdict.Condition.Length: > 0 })
-                judged.Add(new(group, notes, notes.Verdict.ToVerdict(group.ToSample(notes.WallClockMs))));
+            if (notes is { Status.Condition.Length: > 0 })
+                judged.Add(new(group, notes, notes.Status.ToStatus(group.ToSample(notes.WallClockMs))));
             else
                 unjudged.Add((group, notes));
         }
@@ -39,7 +39,7 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
         var results = new List<DiagnosedGroup>();
         foreach (
             var group in judged
-                .OrderByDescending(group => group.Verdict.Condition)
+                .OrderByDescending(group => group.Status.Condition)
                 .ThenBy(group => group.Description.Group, StringComparer.Ordinal)
         )
             results.Add(await ExplainAsync(group with { Declared = queues[group.Description.Group].FirstOrDefault() }));
@@ -66,7 +66,7 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
             group = group with { FannedOutTopic = await BacklogFanOut.FindTopicAsync(admin, group.Description.Group, topics) };
         }
 
-        switch (group.Verdict)
+        switch (group.Status)
         {
             case { Condition: Condition.OpenTransaction, Partitions: [var worst, ..] }:
                 var open = await admin.OpenTransactions.FindAsync([worst.Sample.Id]).IfAllowedAsync();
@@ -82,7 +82,7 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
                 };
             case { Condition: Condition.Rebalancing, JoinCount: 0 } when group.Description.Awaited.Any():
                 var awaited = Excerpt.OfNames([.. group.Description.Awaited.Select(member => $"{member}")]);
-                return group with { Verdict = group.Verdict with { Culprit = awaited } };
+                return group with { Status = group.Status with { Culprit = awaited } };
             default:
                 return group;
         }
@@ -91,7 +91,7 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
 
 /// <summary>A group with its status, and with the transaction or the key behind that if there is one. Immutable.</summary>
 /// <param name="Notes">Null on Apache Kafka.</param>
-public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? Notes, GroupVerdict Verdict)
+public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? Notes, GroupStatus Status)
 {
     public OpenTransaction? Transaction { get; init; }
 
@@ -106,5 +106,5 @@ public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? No
     /// <summary>The topic whose fan-out pauses the group; null without one.</summary>
     public string? FannedOutTopic { get; init; }
 
-    public IEnumerable<PartitionLag> Lags => Verdict.Sample.Partitions.Select(partition => partition.Lag);
+    public IEnumerable<PartitionLag> Lags => Status.Sample.Partitions.Select(partition => partition.Lag);
 }

@@ -51,7 +51,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
             [
                 .. _groups.Keys.Where(name =>
                     observation is not null
-                    || _groups[name].Result.Verdict is { Condition: Condition.Behind } or { IsProblem: false, Sample.IsRebalancing: true }
+                    || _groups[name].Result.Status is { Condition: Condition.Behind } or { IsProblem: false, Sample.IsRebalancing: true }
                 ),
             ];
     }
@@ -114,7 +114,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
     {
         public GroupMemory WithJoinsOf(GroupSample sample) =>
             sample
-                .Members.ExceptBy(Result.Verdict.Sample.Members.Select(member => member.Id), member => member.Id, StringComparer.Ordinal)
+                .Members.ExceptBy(Result.Status.Sample.Members.Select(member => member.Id), member => member.Id, StringComparer.Ordinal)
                 .Aggregate(Memory, (memory, member) => memory.After(new ClientJoin(sample.AtMs, member.Client)));
     }
 }

@@ -6,10 +6,10 @@ namespace LogCluster.Admin.Groups;
 /// <summary>Asks coordinators what they remember about groups. Those of Apache Kafka remember nothing, so their notes are null.</summary>
 public sealed class NotesClient(Cluster cluster)
 {
-    public async Task<GroupNotes?> FetchAsync(string group, bool withVerdict = false)
+    public async Task<GroupNotes?> FetchAsync(string group, bool withStatus = false)
     {
         var (error, notes) = await cluster.Coordinators.CallAsync(group, async coordinator =>
-            (await AskAsync(coordinator, [group], withVerdict))[group]
+            (await AskAsync(coordinator, [group], withStatus))[group]
         );
         if (error != ErrorCode.GroupIdNotFound)
             error.ThrowIfError($"Group {group}");
@@ -20,7 +20,7 @@ public sealed class NotesClient(Cluster cluster)
     /// Returns the notes with their statuses, in the order of the groups. A coordinator judges only some thousand partitions for a request,
     /// so this asks for the others as long as statuses come.
     /// </summary>
-    public async Task<List<GroupNotes?>> WithVerdictsAsync(IReadOnlyList<GroupDescription> groups)
+    public async Task<List<GroupNotes?>> WithStatusesAsync(IReadOnlyList<GroupDescription> groups)
     {
         var found = new Dictionary<string, (ErrorCode Error, GroupNotes? Notes)>(StringComparer.Ordinal);
         var unjudged = groups.Select(group => group.Group).ToList();
@@ -29,11 +29,11 @@ public sealed class NotesClient(Cluster cluster)
             // A group that gets no result in this round, such as a single one, is asked for alone below.
             unjudged.ForEach(group => found.Remove(group));
             var results = await cluster.Coordinators.TryForEachAsync(unjudged, (coordinator, names) =>
-                AskAsync(coordinator, names, withVerdicts: true)
+                AskAsync(coordinator, names, withStatuses: true)
             );
             foreach (var (group, result) in results)
                 found[group] = result;
-            var judgedCount = unjudged.RemoveAll(group => found.GetValueOrDefault(group).Notes is { Verdict.Condition.Length: > 0 });
+            var judgedCount = unjudged.RemoveAll(group => found.GetValueOrDefault(group).Notes is { Status.Condition.Length: > 0 });
             if (judgedCount == 0)
                 break;
         }
@@ -42,7 +42,7 @@ public sealed class NotesClient(Cluster cluster)
         foreach (var group in groups)
         {
             var isKnown = found.TryGetValue(group.Group, out var answer) && answer.Error == ErrorCode.None;
-            notes.Add(isKnown || group.CopiedOffsets is not null ? answer.Notes : await FetchAsync(group.Group, withVerdict: true));
+            notes.Add(isKnown || group.CopiedOffsets is not null ? answer.Notes : await FetchAsync(group.Group, withStatus: true));
         }
 
         return notes;
@@ -51,7 +51,7 @@ public sealed class NotesClient(Cluster cluster)
     private static async Task<Dictionary<string, (ErrorCode Error, GroupNotes? Notes)>> AskAsync(
         BrokerConnection coordinator,
         List<string> groups,
-        bool withVerdicts
+        bool withStatuses
     )
     {
         using var response = await coordinator.SendAsync(
@@ -60,7 +60,7 @@ public sealed class NotesClient(Cluster cluster)
                 Topics = [],
                 Groups = groups.ConvertAll(group => new OffsetFetchRequest.OffsetFetchRequestGroup { GroupId = group, Topics = [] }),
                 WantsNotes = true,
-                WantsVerdicts = withVerdicts,
+                WantsStatuses = withStatuses,
             }
         );
         return response.Body.Groups.ToDictionary(

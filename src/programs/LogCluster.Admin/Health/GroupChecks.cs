@@ -47,7 +47,7 @@ internal static class GroupChecks
 
         var diagnosed = await new GroupDiagnosis(admin, cancellation).RunAsync(described, observation: TimeSpan.Zero);
         problems.AddRange(
-            diagnosed.Where(group => group.Verdict.Condition >= Condition.Held).Select(group => new Finding.GroupUnwell(group))
+            diagnosed.Where(group => group.Status.Condition >= Condition.Held).Select(group => new Finding.GroupUnwell(group))
         );
         var declared = await TryListQueuesAsync(admin);
         problems.AddRange(await SubscriptionChecks.RunAsync(admin, declared));
@@ -60,7 +60,7 @@ internal static class GroupChecks
         );
         var activeCount = active.Union(groups.Where(group => consumed.Contains(group.Group))).Count();
         return (
-            new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Verdict.Condition == Condition.Behind)),
+            new Finding.GroupsCounted(groups.Count, activeCount, diagnosed.Count(group => group.Status.Condition == Condition.Behind)),
             problems
         );
     }

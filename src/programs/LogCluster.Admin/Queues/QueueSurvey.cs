@@ -24,14 +24,14 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
         var ofDeclared = declared.Select(queue => queue.Group).OfType<string>().ToHashSet(StringComparer.Ordinal);
         var plain = host is null or "" ? await WithoutDeclaredAsync(listed.Where(group => !ofDeclared.Contains(group))) : [];
         // A caller that may describe the cluster gets all groups listed, also those that it may not describe.
-        var verdicts = await DiagnoseAsync(
+        var statuses = await DiagnoseAsync(
             (await admin.Groups.DescribeVisibleAsync([.. listed.Where(ofDeclared.Contains), .. plain])).Groups
         );
         var queues = declared.ConvertAll(queue =>
-            InfoOf(queue, [.. bindings[(queue.Vhost, queue.Name)]], verdicts.GetValueOrDefault(queue.Group ?? ""))
+            InfoOf(queue, [.. bindings[(queue.Vhost, queue.Name)]], statuses.GetValueOrDefault(queue.Group ?? ""))
         );
-        foreach (var group in plain.Where(verdicts.ContainsKey))
-            queues.Add(await InfoOfAsync(verdicts[group]));
+        foreach (var group in plain.Where(statuses.ContainsKey))
+            queues.Add(await InfoOfAsync(statuses[group]));
         return [.. queues.OrderBy(queue => queue.Name, StringComparer.Ordinal).ThenBy(queue => queue.Vhost, StringComparer.Ordinal)];
     }
 
@@ -190,7 +190,7 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     public TopicPartition RequireOpenPartition(int? index = null)
     {
         var group = RequireGroup();
-        var partitions = Diagnosed?.Verdict.Partitions
+        var partitions = Diagnosed?.Status.Partitions
             ?? throw new AdminException($"You lack permission to describe group {group} of the queue {Name}.")
             {
                 Error = ErrorCode.GroupAuthorizationFailed,
@@ -202,7 +202,7 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
     }
 
     private (long AtMs, long Written, long Done)? Totals =>
-        Diagnosed?.Verdict.Sample is { } sample && sample.Partitions.All(one => one.Lag.Records is not null)
+        Diagnosed?.Status.Sample is { } sample && sample.Partitions.All(one => one.Lag.Records is not null)
             ? (
                 sample.AtMs,
                 sample.Partitions.Sum(one => one.EndOffset),

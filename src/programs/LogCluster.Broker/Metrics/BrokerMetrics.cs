@@ -248,10 +248,10 @@ internal sealed class GroupMetrics
         meter.CreateObservableGauge(
             "logcluster.group.verdict",
             () =>
-                groups.Verdicts.Select(verdict => new Measurement<long>(
+                groups.Statuses.Select(status => new Measurement<long>(
                     1,
-                    new("group", verdict.Group),
-                    new("verdict", $"{verdict.Condition}")
+                    new("group", status.Group),
+                    new("verdict", $"{status.Condition}")
                 )),
             null,
             "1 for the group's current status, as reported by logctl groups diagnose."

@@ -77,7 +77,7 @@ internal static class GroupApi
     private static GroupRow RowOf(DiagnosedGroup diagnosed)
     {
         var group = diagnosed.Description;
-        var text = VerdictText.Of(diagnosed);
+        var text = GroupStatusText.Of(diagnosed);
         var total = TotalLag.Of(diagnosed.Lags);
         return new(
             group.Group,
@@ -87,8 +87,8 @@ internal static class GroupApi
             [.. diagnosed.Lags.Select(lag => lag.Partition.Topic).Distinct(StringComparer.Ordinal)],
             total.Records,
             total.Seconds,
-            diagnosed.Verdict.Condition,
-            diagnosed.Verdict.IsProblem,
+            diagnosed.Status.Condition,
+            diagnosed.Status.IsProblem,
             text.Sentence,
             text.Next,
             Remedies.Of(diagnosed)

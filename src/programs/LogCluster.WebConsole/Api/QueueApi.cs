@@ -54,7 +54,7 @@ internal static class QueueApi
 
     private static QueueRow RowOf(QueueInfo queue, QueueInfo? former)
     {
-        var text = QueueText.VerdictOf(queue);
+        var text = QueueText.DiagnosisOf(queue);
         return new(
             queue.Vhost,
             queue.Name,

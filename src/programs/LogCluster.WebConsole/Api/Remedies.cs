@@ -61,7 +61,7 @@ internal static class Remedies
     {
         if (diagnosed.Description.IsQueue && OfQueue(diagnosed) is { } own)
             return own;
-        var remedies = Of(diagnosed.Verdict, diagnosed.Transaction?.TransactionalId);
+        var remedies = Of(diagnosed.Status, diagnosed.Transaction?.TransactionalId);
         if (diagnosed is not { FannedOutTopic: { } topic, Description.Group: var group })
             return remedies;
         // A release would be refused, and a move of the offsets would break the fan-out.
@@ -74,18 +74,18 @@ internal static class Remedies
     }
 
     /// <param name="transactionalId">The transaction for which the group waits, if it is known.</param>
-    public static Remedy[] Of(GroupVerdict verdict, string? transactionalId)
+    public static Remedy[] Of(GroupStatus status, string? transactionalId)
     {
-        var group = verdict.Sample.Group;
-        if (verdict.Condition == Condition.Held)
+        var group = status.Sample.Group;
+        if (status.Condition == Condition.Held)
             return [new(RemedyKind.Release, Name: group)];
-        if (verdict.Partitions is not [{ Sample: var first }, ..])
+        if (status.Partitions is not [{ Sample: var first }, ..])
             return [];
-        var worst = verdict.Partitions.FirstOrDefault(one => one.Condition == verdict.Condition)?.Sample ?? first;
+        var worst = status.Partitions.FirstOrDefault(one => one.Condition == status.Condition)?.Sample ?? first;
         var (topic, partition) = worst.Id;
         var records = new Remedy(RemedyKind.ShowRecords, topic, partition, Value: $"{worst.Lag.FirstUnreadOffset}");
         var toEnd = new Remedy(RemedyKind.Reset, topic, Name: group, Value: "latest");
-        return verdict.Condition switch
+        return status.Condition switch
         {
             // A queue may delete permanently what a reset has passed.
             Condition.Stuck or Condition.Crashing or Condition.TooSlow or Condition.NoMembers when worst.WaitingCount is not null =>
@@ -133,12 +133,12 @@ internal static class Remedies
     private static Remedy[]? OfQueue(DiagnosedGroup queue) =>
         queue switch
         {
-            { Verdict.Condition: Condition.Held } => [new(RemedyKind.ReleaseQueue, Name: queue.Description.Group)],
-            { Verdict: { Condition: Condition.Stuck, Partitions: [var worst, ..] }, Figures.RedeliverRate: > 0 } =>
+            { Status.Condition: Condition.Held } => [new(RemedyKind.ReleaseQueue, Name: queue.Description.Group)],
+            { Status: { Condition: Condition.Stuck, Partitions: [var worst, ..] }, Figures.RedeliverRate: > 0 } =>
             [
                 new(RemedyKind.SkipMessage, worst.Sample.Id.Topic, worst.Sample.Id.Partition, queue.Description.Group),
             ],
-            { Verdict.Condition: Condition.Stopped or Condition.NoMembers, Declared.HoldsDeadLetters: true }
+            { Status.Condition: Condition.Stopped or Condition.NoMembers, Declared.HoldsDeadLetters: true }
                 when PartitionLag.TotalOf(queue.Lags) > 0 => [ForQueue(RemedyKind.RedriveQueue, queue)],
             _ => null,
         };

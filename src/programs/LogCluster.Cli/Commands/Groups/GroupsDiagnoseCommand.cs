@@ -44,15 +44,15 @@ internal static class GroupsDiagnoseCommand
             if (context.Get(partitions))
                 ShowEvidence(context, diagnosed, int.MaxValue);
             else if (context.Format == OutputFormat.Table && diagnosed.Count > 0)
-                diagnosed.ForEach(group => Tell(context, group, withEvidence: group.Verdict.IsProblem || context.Get(names).Length > 0));
+                diagnosed.ForEach(group => Tell(context, group, withEvidence: group.Status.IsProblem || context.Get(names).Length > 0));
             else
-                ShowVerdicts(context, diagnosed);
+                ShowStatuses(context, diagnosed);
         });
     }
 
     private static void Tell(CommandContext context, DiagnosedGroup group, bool withEvidence)
     {
-        var text = VerdictText.Of(group);
+        var text = GroupStatusText.Of(group);
         context.Output.WriteLine(SafeText.Escape(withEvidence ? text.Sentence : $"{text}"));
         if (!withEvidence)
             return;
@@ -60,11 +60,11 @@ internal static class GroupsDiagnoseCommand
         context.Output.WriteLine(text.Next is null ? "" : $"Next: {SafeText.Escape(text.Next)}\n");
     }
 
-    private static void ShowVerdicts(CommandContext context, List<DiagnosedGroup> groups)
+    private static void ShowStatuses(CommandContext context, List<DiagnosedGroup> groups)
     {
         using var rows = context.List("No groups.", "group", "verdict", "problem", "sentence", "next");
-        foreach (var (verdict, text) in groups.Select(group => (group.Verdict, VerdictText.Of(group))))
-            rows.Write(verdict.Sample.Group, $"{verdict.Condition}", verdict.IsProblem, text.Sentence, text.Next);
+        foreach (var (status, text) in groups.Select(group => (group.Status, GroupStatusText.Of(group))))
+            rows.Write(status.Sample.Group, $"{status.Condition}", status.IsProblem, text.Sentence, text.Next);
     }
 
     private static void ShowEvidence(CommandContext context, List<DiagnosedGroup> groups, int rowsMax)
@@ -83,7 +83,7 @@ internal static class GroupsDiagnoseCommand
             "writtenPerSecond|written/s",
             "client"
         );
-        foreach (var (group, _, partitions) in groups.Select(group => group.Verdict))
+        foreach (var (group, _, partitions) in groups.Select(group => group.Status))
         {
             foreach (var one in partitions.Take(rowsMax))
             {

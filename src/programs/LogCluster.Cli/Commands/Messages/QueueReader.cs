@@ -16,7 +16,7 @@ internal static class QueueReader
     {
         if (Array.Find<Option>([options.Group, options.Partitions, options.To, options.Committed], context.IsGiven) is { } other)
             throw new WrongCommandLineException($"With --share-group the group and its settings choose the records: omit {other.Name}.");
-        var verdict = Enum.Parse<AcknowledgeType>(context.Get(options.Ack) ?? "accept", ignoreCase: true);
+        var outcome = Enum.Parse<AcknowledgeType>(context.Get(options.Ack) ?? "accept", ignoreCase: true);
         var topics = await context.Queues.TopicsAsync(context.Get(options.Topics));
         await using var consumer = new ShareConsumer(context.Admin, await context.Queues.GroupForAsync(group, topics), topics);
         if (context.IsGiven(options.From) || !await consumer.HasOwnStartAsync())
@@ -31,15 +31,15 @@ internal static class QueueReader
             printer.Flush();
             printed += records?.Count ?? 0;
             // A record that is released before the end would come back here at once, until it has no attempts left.
-            if (verdict != AcknowledgeType.Release)
-                await AcknowledgeAsync(consumer, verdict);
+            if (outcome != AcknowledgeType.Release)
+                await AcknowledgeAsync(consumer, outcome);
             if (records is [] && !context.Get(options.Follow))
                 break;
         }
 
         if (printed == 0)
             CommandContext.Errors.WriteLine("No records.");
-        else if (verdict == AcknowledgeType.Release)
+        else if (outcome == AcknowledgeType.Release)
             CommandContext.Errors.WriteLine(
                 $"Warning: this cost {(printed == 1 ? "the record" : $"each of the {printed} records")} a delivery attempt. After "
                     + "share.delivery.count.limit attempts (default 5), a record is no longer delivered. To browse without consuming, "
@@ -52,9 +52,9 @@ internal static class QueueReader
             );
     }
 
-    private static async Task AcknowledgeAsync(ShareConsumer consumer, AcknowledgeType verdict)
+    private static async Task AcknowledgeAsync(ShareConsumer consumer, AcknowledgeType outcome)
     {
-        if (!await consumer.TryAcknowledgeAsync(verdict))
+        if (!await consumer.TryAcknowledgeAsync(outcome))
             CommandContext.Errors.WriteLine("The leader did not confirm the last acknowledgements, so those records may be redelivered.");
     }
 }

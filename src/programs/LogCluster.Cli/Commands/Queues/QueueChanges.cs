@@ -126,7 +126,7 @@ internal static class QueueChanges
         };
         return command.WithQueueChange(common, async (context, queue) =>
         {
-            if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Verdict.Partitions.Count > 1)
+            if (context.Get(offset) is not null && context.Get(partition) is null && queue.Diagnosed?.Status.Partitions.Count > 1)
                 throw new WrongCommandLineException($"The queue {queue.Name} has several partitions, so --offset requires --partition.");
             var kept = context.Get(keeper);
             if (kept is not null && context.Get(discard))

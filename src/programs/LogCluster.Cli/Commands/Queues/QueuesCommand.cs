@@ -91,7 +91,7 @@ internal static class QueuesCommand
         return command.WithAction(common, context => WatchOption.RunAsync(context, watch, async () =>
             {
                 var queue = (await WithRatesAsync(context, async () => [await named.RequireAsync(context)]))[0];
-                var text = QueueText.VerdictOf(queue);
+                var text = QueueText.DiagnosisOf(queue);
                 if (context.Format != OutputFormat.Table)
                 {
                     using var all = context.Rows([.. Columns, "group", "arguments", "policy", "sentence", "next"]);
@@ -230,7 +230,7 @@ internal static class QueuesCommand
                     rows.Write(one.Id, one.Client, one.Prefetch, one.Acknowledges, one.Connection, one.Selector);
             }
 
-            if (queue.Diagnosed is { Verdict.IsProblem: true } && queue.Consumers is [{ Connection: { } connection }, ..])
+            if (queue.Diagnosed is { Status.IsProblem: true } && queue.Consumers is [{ Connection: { } connection }, ..])
             {
                 await context.Output.FlushAsync(context.Cancellation);
                 CommandContext.Errors.WriteLine(

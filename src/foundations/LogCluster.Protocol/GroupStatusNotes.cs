@@ -3,23 +3,23 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Protocol;
 
-/// <summary>Converts a <see cref="GroupVerdict"/> to its form on the wire, and back.</summary>
-public static class VerdictNotes
+/// <summary>Converts a <see cref="GroupStatus"/> to its form on the wire, and back.</summary>
+public static class GroupStatusNotes
 {
-    public static GroupNotes.Judgement ToNote(this GroupVerdict verdict) =>
+    public static GroupNotes.Judgement ToNote(this GroupStatus status) =>
         new()
         {
-            Condition = $"{verdict.Condition}",
-            Culprit = verdict.Culprit,
-            JoinCount = verdict.JoinCount,
-            SinceMs = verdict.SinceMs,
-            Partitions = [.. verdict.Partitions.Select(NoteOf)],
+            Condition = $"{status.Condition}",
+            Culprit = status.Culprit,
+            JoinCount = status.JoinCount,
+            SinceMs = status.SinceMs,
+            Partitions = [.. status.Partitions.Select(NoteOf)],
         };
 
     /// <param name="group">The name and the members, which the note does not repeat.</param>
-    public static GroupVerdict ToVerdict(this GroupNotes.Judgement note, GroupSample group)
+    public static GroupStatus ToStatus(this GroupNotes.Judgement note, GroupSample group)
     {
-        var partitions = note.Partitions.ConvertAll(VerdictOf);
+        var partitions = note.Partitions.ConvertAll(StatusOf);
         var samples = partitions.Select(partition => partition.Sample).OrderBy(sample => sample.Id);
         return new(group with { Partitions = [.. samples] }, ConditionOf(note.Condition), partitions)
         {
@@ -29,28 +29,28 @@ public static class VerdictNotes
         };
     }
 
-    private static GroupNotes.Evidence NoteOf(PartitionVerdict verdict) =>
+    private static GroupNotes.Evidence NoteOf(PartitionStatus status) =>
         new()
         {
-            Topic = verdict.Sample.Id.Topic,
-            Partition = verdict.Sample.Id.Partition,
-            Condition = $"{verdict.Condition}",
-            MemberId = verdict.Member?.Id,
-            Client = verdict.Member?.Client ?? "",
-            Committed = verdict.Sample.Lag.Committed ?? -1,
-            LogStartOffset = verdict.Sample.LogStartOffset,
-            LastStableOffset = verdict.Sample.LastStableOffset,
-            EndOffset = verdict.Sample.EndOffset,
-            Records = verdict.Sample.Lag.Records ?? -1,
-            LagSeconds = verdict.Sample.Lag.LagSeconds ?? -1,
-            WaitingCount = verdict.Sample.WaitingCount ?? -1,
-            LostCount = verdict.LostCount,
-            StillSinceMs = verdict.StillSinceMs ?? -1,
-            ReadPerSecond = verdict.ReadPerSecond ?? -1,
-            WrittenPerSecond = verdict.WrittenPerSecond ?? -1,
+            Topic = status.Sample.Id.Topic,
+            Partition = status.Sample.Id.Partition,
+            Condition = $"{status.Condition}",
+            MemberId = status.Member?.Id,
+            Client = status.Member?.Client ?? "",
+            Committed = status.Sample.Lag.Committed ?? -1,
+            LogStartOffset = status.Sample.LogStartOffset,
+            LastStableOffset = status.Sample.LastStableOffset,
+            EndOffset = status.Sample.EndOffset,
+            Records = status.Sample.Lag.Records ?? -1,
+            LagSeconds = status.Sample.Lag.LagSeconds ?? -1,
+            WaitingCount = status.Sample.WaitingCount ?? -1,
+            LostCount = status.LostCount,
+            StillSinceMs = status.StillSinceMs ?? -1,
+            ReadPerSecond = status.ReadPerSecond ?? -1,
+            WrittenPerSecond = status.WrittenPerSecond ?? -1,
         };
 
-    private static PartitionVerdict VerdictOf(GroupNotes.Evidence note)
+    private static PartitionStatus StatusOf(GroupNotes.Evidence note)
     {
         var whole = PartitionLag.Of(
             new(note.Topic, note.Partition),

@@ -5,11 +5,11 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Images;
 
 /// <summary>
-/// Defines the permissions for standing work: reads and writes that the cluster performs continuously because a setting names a topic.
-/// These settings are an exchange's targets and source, and a group's dead-letter topic. The caller that names the topic owns the work, and
-/// requires its permissions for as long as it runs (decision 0022).
+/// Defines the permissions for routes: reads and writes that the cluster performs continuously because a setting names a topic.
+/// These settings are an exchange's targets and source, and a group's dead-letter topic. The caller that names the topic owns the route,
+/// and requires its permissions for as long as it runs (decision 0022).
 /// </summary>
-public static class StandingWork
+public static class RoutePermissions
 {
     internal const string DeadLetterKey = "errors.deadletterqueue.topic.name";
 

@@ -15,7 +15,7 @@ namespace LogCluster.QueueService.Clients;
 /// whenever its consumers change or messages may have been lost, and drops reports of earlier epochs, so a failover only pauses the client.
 /// Link callbacks run on any thread, and everything else on the strand.
 /// </summary>
-internal sealed class Attachment : ILinkReceiver
+internal sealed class LeaderSession : ILinkReceiver
 {
     private const int AnnotationBytesMax = 4 << 20;
 
@@ -42,7 +42,7 @@ internal sealed class Attachment : ILinkReceiver
     private bool _isLeaving;
     private long _optionsVersion = -1;
 
-    public Attachment(AmqpQueue queue, int partition, ChannelConsumers channel, ClientSession session)
+    public LeaderSession(AmqpQueue queue, int partition, ChannelConsumers channel, ClientSession session)
     {
         Queue = queue;
         _partition = partition;
@@ -85,10 +85,10 @@ internal sealed class Attachment : ILinkReceiver
     /// <summary>Whether the queue was deleted or the channel closed.</summary>
     public bool HasEnded => _phase == Phase.Ended;
 
-    /// <summary>Whether the leader has registered the consumers, or the attachment has ended.</summary>
+    /// <summary>Whether the leader has registered the consumers, or the leader session has ended.</summary>
     public bool IsKnown => _phase is Phase.Attached or Phase.Ended;
 
-    /// <summary>Whether the leader has registered the consumers and stored all settlements, or the attachment has ended.</summary>
+    /// <summary>Whether the leader has registered the consumers and stored all settlements, or the leader session has ended.</summary>
     public bool IsStored => HasEnded || (IsKnown && _unstored.Count == 0 && _next is null);
 
     /// <summary>Whether a basic.get or a drain is waiting for the leader's response.</summary>
@@ -150,7 +150,7 @@ internal sealed class Attachment : ILinkReceiver
 
     public bool IsTo(Uuid queue, int partition) => Queue.Id == queue && _partition == partition;
 
-    /// <summary>Skips the retry backoff, because a new leader is waiting for this attachment. Thread-safe.</summary>
+    /// <summary>Skips the retry backoff, because a new leader is waiting for this leader session. Thread-safe.</summary>
     public void RetryNow() => _channel.Post(() => (_retryPauseMs, _retryAtMs) = (0, long.MinValue));
 
     public void AskForOne() => (WantsOne, Next.WantsOne) = (true, !WaitsForRoom);
@@ -343,7 +343,7 @@ internal sealed class Attachment : ILinkReceiver
     {
         update.Queue = Queue.Id;
         update.Partition = _partition;
-        update.Attachment = _id;
+        update.LeaderSession = _id;
         update.Epoch = _epoch;
         update.Serial = ++_serial;
         foreach (var settled in update.Settled)

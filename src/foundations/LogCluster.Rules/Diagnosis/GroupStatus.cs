@@ -2,7 +2,7 @@ namespace LogCluster.Rules.Diagnosis;
 
 /// <summary>How a group is doing: the worst of its partitions, or a condition of its members. Immutable.</summary>
 /// <param name="Partitions">Worst first.</param>
-public sealed record GroupVerdict(GroupSample Sample, Condition Condition, IReadOnlyList<PartitionVerdict> Partitions)
+public sealed record GroupStatus(GroupSample Sample, Condition Condition, IReadOnlyList<PartitionStatus> Partitions)
 {
     /// <summary>The client that keeps joining, or the members that a rebalance waits for; empty for none.</summary>
     public string Culprit { get; init; } = "";
@@ -17,7 +17,7 @@ public sealed record GroupVerdict(GroupSample Sample, Condition Condition, IRead
 
 /// <summary>How a group is doing in one partition. Immutable.</summary>
 /// <param name="Member">Null if none reads it.</param>
-public sealed record PartitionVerdict(PartitionSample Sample, Condition Condition, MemberSample? Member)
+public sealed record PartitionStatus(PartitionSample Sample, Condition Condition, MemberSample? Member)
 {
     /// <summary>When the group was first seen at its position; null while it is not behind.</summary>
     public long? StillSinceMs { get; init; }

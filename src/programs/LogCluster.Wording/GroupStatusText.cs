@@ -6,19 +6,19 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Wording;
 
 /// <summary>The status of a group in one sentence, and the command to try next, if there is one.</summary>
-public sealed record VerdictText(string Sentence, string? Next)
+public sealed record GroupStatusText(string Sentence, string? Next)
 {
-    public static VerdictText Of(DiagnosedGroup diagnosed)
+    public static GroupStatusText Of(DiagnosedGroup diagnosed)
     {
         if (diagnosed.Description.IsQueue && QueueText.Find(diagnosed) is { } ofQueue)
             return ofQueue;
-        var verdict = diagnosed.Verdict;
-        var group = verdict.Sample;
+        var status = diagnosed.Status;
+        var group = status.Sample;
         var name = SafeText.Quote(group.Group);
         var unread = Records(PartitionLag.TotalOf(diagnosed.Lags));
         var members = $"groups describe {name} --members";
-        var since = Units.Duration((group.AtMs - verdict.SinceMs) / 1000.0);
-        var (rest, next) = verdict.Condition switch
+        var since = Units.Duration((group.AtMs - status.SinceMs) / 1000.0);
+        var (rest, next) = status.Condition switch
         {
             Condition.Stopped => ($"has no members, and {unread} unread", null),
             Condition.Healthy => ("is healthy", null),
@@ -33,40 +33,40 @@ public sealed record VerdictText(string Sentence, string? Next)
             ),
             Condition.Held => ($"is paused, with {unread} unread", $"groups resume {name}"),
             Condition.NoMembers => ($"has no members while its lag grows, now to {unread}", $"offsets history {name}"),
-            Condition.Rebalancing when verdict.JoinCount > 0 => (
-                $"rebalances in a loop: client {verdict.Culprit} has joined {verdict.JoinCount} times or more in {since}",
+            Condition.Rebalancing when status.JoinCount > 0 => (
+                $"rebalances in a loop: client {status.Culprit} has joined {status.JoinCount} times or more in {since}",
                 $"{members} --watch"
             ),
             Condition.Rebalancing => (
-                $"has been rebalancing for {since}{(verdict.Culprit is "" ? "" : $", and waits for {verdict.Culprit}")}",
+                $"has been rebalancing for {since}{(status.Culprit is "" ? "" : $", and waits for {status.Culprit}")}",
                 members
             ),
-            _ => OfPartitions(diagnosed, [.. verdict.Partitions.Where(partition => partition.Condition == verdict.Condition)], name),
+            _ => OfPartitions(diagnosed, [.. status.Partitions.Where(partition => partition.Condition == status.Condition)], name),
         };
         return new($"{QueueText.TitleOf(diagnosed)} {rest}.", next is null ? null : $"logctl {next}");
     }
 
     public override string ToString() => Next is null ? Sentence : $"{Sentence} Next: {Next}";
 
-    private static (string Predicate, string? Next) OfPartitions(DiagnosedGroup diagnosed, List<PartitionVerdict> all, string name)
+    private static (string Predicate, string? Next) OfPartitions(DiagnosedGroup diagnosed, List<PartitionStatus> all, string name)
     {
-        var (verdict, worst, lag) = (diagnosed.Verdict, all[0], all[0].Sample.Lag);
+        var (status, worst, lag) = (diagnosed.Status, all[0], all[0].Sample.Lag);
         var (topic, place) = (lag.Partition.Topic, $"{lag.Partition}{(all.Count > 1 ? $" (and {all.Count - 1} more)" : "")}");
         var (selected, unread) = ($"{name} --topic {topic}:{lag.Partition.Partition}", Records(all.Sum(one => one.Sample.Lag.Records)));
         var since = worst.StillSinceMs is { } stillMs
-            ? $"since {TimeText.ToIso(stillMs)} ({Units.Duration((verdict.Sample.AtMs - stillMs) / 1000.0)})"
+            ? $"since {TimeText.ToIso(stillMs)} ({Units.Duration((status.Sample.AtMs - stillMs) / 1000.0)})"
             : "";
         var rates =
             $"it reads {all.Sum(one => one.ReadPerSecond):0.#} records/s while {all.Sum(one => one.WrittenPerSecond):0.#} arrive, "
             + $"and is {unread} behind";
         var (secondsLeft, watch) = (all.Max(one => one.SecondsLeft) ?? 0, $"offsets lag {name} --total --watch");
-        var canGrow = worst.Sample.WaitingCount is not null || verdict.Sample.Members.Count < verdict.Partitions.Count;
-        return verdict.Condition switch
+        var canGrow = worst.Sample.WaitingCount is not null || status.Sample.Members.Count < status.Partitions.Count;
+        return status.Condition switch
         {
             Condition.Waiting => ($"is intentionally delaying {unread} in {place}", null),
             Condition.Behind => ($"is {unread} behind in {place}, and it is too early to say why", watch),
             Condition.CatchingUp => (
-                $"is catching up until {TimeText.ToIso(verdict.Sample.AtMs + (long)(secondsLeft * 1000))} "
+                $"is catching up until {TimeText.ToIso(status.Sample.AtMs + (long)(secondsLeft * 1000))} "
                     + $"({Units.Duration(secondsLeft)}): {rates}",
                 watch
             ),
@@ -75,7 +75,7 @@ public sealed record VerdictText(string Sentence, string? Next)
                 diagnosed.Transaction?.TransactionalId is { } id ? $"txn describe {SafeText.Quote(id)}" : "txn list"
             ),
             Condition.TooSlow when canGrow => ($"is too slow, and could use more members: {rates}", watch),
-            Condition.TooSlow => ($"is too slow: {rates}", $"backlog fan-out {name} {topic} --partitions {verdict.Partitions.Count * 10}"),
+            Condition.TooSlow => ($"is too slow: {rates}", $"backlog fan-out {name} {topic} --partitions {status.Partitions.Count * 10}"),
             Condition.Skewed => ($"is skewed onto {place}{OfKey(diagnosed.HeaviestKey)}: {rates}", $"topics analyze {topic} --by key"),
             Condition.Stuck => (
                 $"is stuck at offset {lag.FirstUnreadOffset} of {place} "
@@ -89,7 +89,7 @@ public sealed record VerdictText(string Sentence, string? Next)
             ),
             Condition.Crashing => (
                 $"crashes at offset {lag.FirstUnreadOffset} of {place}, or soon after it: "
-                    + $"{(verdict.JoinCount > 0 ? verdict.Culprit : "a client")} keeps joining, without progress {since}",
+                    + $"{(status.JoinCount > 0 ? status.Culprit : "a client")} keeps joining, without progress {since}",
                 $"offsets peek {selected}"
             ),
             Condition.Expiring => (

@@ -10,7 +10,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// therefore never releases anything. Whatever outlives the turn takes its own lease with <see cref="BodyPool.Retain"/>. Not thread-safe.
 /// </summary>
 /// <param name="pool">Null allocates ordinary arrays, for a store that does not work in turns.</param>
-public sealed class TurnMemory(BodyPool? pool = null)
+public sealed class BufferArena(BodyPool? pool = null)
 {
     private readonly List<ReadOnlyMemory<byte>> _leases = [];
     private long _leasedBytes;

@@ -11,7 +11,7 @@ using LogCluster.Rules;
 namespace LogCluster.Cli.Tests.Live;
 
 /// <summary>The coordinator sends its status of a group.</summary>
-public sealed class VerdictTests
+public sealed class GroupStatusTests
 {
     [Fact]
     public async Task The_page_of_a_group_costs_four_requests_and_hides_denied_topics()
@@ -42,7 +42,7 @@ public sealed class VerdictTests
 
         await logctl.LinesAsync("acls add alice describe topic/salaries");
         await logctl.UntilAsync("orders 2", "groups diagnose billing --partitions", "topic", "lag");
-        var sent = VersionPrefix.Encode(await admin.Notes.FetchAsync("billing", withVerdict: true));
+        var sent = VersionPrefix.Encode(await admin.Notes.FetchAsync("billing", withStatus: true));
         Assert.Contains("orders", Encoding.Latin1.GetString(sent), StringComparison.Ordinal);
         Assert.DoesNotContain("salaries", Encoding.Latin1.GetString(sent), StringComparison.Ordinal);
 
@@ -67,13 +67,13 @@ public sealed class VerdictTests
         var groups = await admin.Groups.DescribeManyAsync([], CancellationToken.None);
 
         var before = network.RequestCount;
-        await admin.Notes.WithVerdictsAsync(groups[..10]);
+        await admin.Notes.WithStatusesAsync(groups[..10]);
         var forOneRound = network.RequestCount - before;
-        var notes = await admin.Notes.WithVerdictsAsync(groups);
+        var notes = await admin.Notes.WithStatusesAsync(groups);
 
-        Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Verdict!.Partitions.Count));
+        Assert.Equal(Enumerable.Repeat(500, 25), notes.Select(one => one!.Status!.Partitions.Count));
         Assert.InRange(network.RequestCount - before - forOneRound, forOneRound + 2, forOneRound * 3);
-        Assert.Equal(500, (await admin.Notes.WithVerdictsAsync(groups[..11]))[^1]!.Verdict!.Partitions.Count);
+        Assert.Equal(500, (await admin.Notes.WithStatusesAsync(groups[..11]))[^1]!.Status!.Partitions.Count);
     }
 
     [KafkaStreamsFact]
@@ -122,7 +122,7 @@ public sealed class VerdictTests
 
         async Task<long> CommittedAsync() => (await admin.Commits.FetchAsync("slow")).Values.Sum(commit => commit.Offset);
 
-        async Task<string> ConditionAsync() => (await admin.Notes.FetchAsync("slow", withVerdict: true))!.Verdict!.Condition;
+        async Task<string> ConditionAsync() => (await admin.Notes.FetchAsync("slow", withStatus: true))!.Status!.Condition;
     }
 
     [Fact]
@@ -139,8 +139,8 @@ public sealed class VerdictTests
             using (var producer = new Confluent.Kafka.ProducerBuilder<string, string>([new("bootstrap.servers", node.Bootstrap)]).Build())
                 await producer.ProduceAsync("t", new() { Value = "x", Timestamp = new(DateTime.UtcNow.AddDays(-days)) });
             await logctl.LinesAsync("offsets commit g --offset t:0=0 --execute");
-            var notes = await admin.Notes.FetchAsync("g", withVerdict: true);
-            Assert.Equal(days, (int)TimeSpan.FromSeconds(Assert.Single(notes!.Verdict!.Partitions).LagSeconds).TotalDays);
+            var notes = await admin.Notes.FetchAsync("g", withStatus: true);
+            Assert.Equal(days, (int)TimeSpan.FromSeconds(Assert.Single(notes!.Status!.Partitions).LagSeconds).TotalDays);
             await logctl.LinesAsync("topics delete t --execute");
         }
     }

@@ -16,7 +16,7 @@ namespace LogCluster.DeliveryEngine.Routing;
 /// </code>
 /// A message waits for its time where it was appended. So nothing that one library does depends on the speed of a relay.
 /// </summary>
-internal static class Relays
+internal static class CrossPartitionRecords
 {
     /// <summary>
     /// Makes an instruction. Its value is the key of the messages that it concerns, and its own key only leads to the partition.
