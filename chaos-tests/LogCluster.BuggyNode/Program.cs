@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using LogCluster.Broker;
-using LogCluster.Metadata.Configuration;
 using LogCluster.BuggyNode;
+using LogCluster.Metadata.Configuration;
 using LogCluster.Networking.Tcp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.Simulation.Amqp;
@@ -58,9 +58,7 @@ using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal
     stop.TrySetResult();
 });
 await node.StartAsync(Environment.CurrentDirectory);
-Console.WriteLine(
-    $"A node with the bug {bug} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}"
-);
+Console.WriteLine($"A node with the bug {bug} is ready on {string.Join(", ", node.Addresses.Select(listener => listener.Address))}");
 if (await Task.WhenAny(node.Failed, stop.Task) != stop.Task)
     return 1;
 await node.StopAsync();

@@ -4,15 +4,7 @@ using LogCluster.Simulation.Scenarios;
 namespace LogCluster.Simulation.Runner;
 
 /// <summary>The command-line options.</summary>
-internal sealed record RunnerOptions(
-    Scenario Scenario,
-    int SeedCount,
-    int FirstSeed,
-    int? Seed,
-    string? Bug,
-    bool IsQuiet,
-    bool TriesBugs
-)
+internal sealed record RunnerOptions(Scenario Scenario, int SeedCount, int FirstSeed, int? Seed, string? Bug, bool IsQuiet, bool TriesBugs)
 {
     public const string Usage =
         "usage: --seeds COUNT [--from SEED] | --seed SEED [--quiet]; with [--bug NAME] a bug is injected | --bugs tries "

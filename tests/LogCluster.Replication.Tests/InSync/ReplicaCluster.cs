@@ -16,14 +16,7 @@ internal sealed class ReplicaCluster : IDisposable
         var settings = PartitionSettings.Default with { MinInSyncReplicas = minInSyncReplicas };
         Nodes =
         [
-            .. ids.Select(id => new ReplicaNode(
-                id,
-                Controller,
-                Time,
-                settings,
-                rules ?? InSyncRules.Default,
-                (seed * 10) + id.Value
-            )),
+            .. ids.Select(id => new ReplicaNode(id, Controller, Time, settings, rules ?? InSyncRules.Default, (seed * 10) + id.Value)),
         ];
     }
 

@@ -39,8 +39,7 @@ public static class TieringScenario
         bug is null ? Run(seed, PlanCluster, ClusterBug.None, keepTrace) : Run(seed, All[bug].Plan, All[bug], keepTrace);
 
     /// <summary>Runs a seed like one with this bug, but without it. If that fails too, the seed has caught something else.</summary>
-    public static SimulationResult RunWithout(int seed, string bug) =>
-        Run(seed, All[bug].Plan, ClusterBug.None, keepTrace: false);
+    public static SimulationResult RunWithout(int seed, string bug) => Run(seed, All[bug].Plan, ClusterBug.None, keepTrace: false);
 
     private static SimulationResult Run(int seed, Func<Random, ClusterPlan> plan, ClusterBug bug, bool keepTrace) =>
         seed % TransactionOdds == 0
@@ -84,8 +83,7 @@ public static class TieringScenario
             ],
         };
 
-    private static ClusterBug OfRules(TieringRules rules) =>
-        new() { Probe = _ => new NodeProbe { Tiering = rules } };
+    private static ClusterBug OfRules(TieringRules rules) => new() { Probe = _ => new NodeProbe { Tiering = rules } };
 
     private sealed class CountsUnfinishedCopies : TieringRules
     {

@@ -15,17 +15,13 @@ public static class ClusterBugList
 {
     private static readonly SortedDictionary<string, ClusterBug> All = new(StringComparer.Ordinal)
     {
-        ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterBug
-            .OfRules(new WaitsForNoReplica())
-            .Under(ClusterFault.CutFromNodes),
+        ["acknowledges-before-the-in-sync-replicas-have-it"] = ClusterBug.OfRules(new WaitsForNoReplica()).Under(ClusterFault.CutFromNodes),
         ["acknowledges-with-too-few-in-sync"] = ClusterBug
             .OfRules(new NeedsOneInSync())
             .Under(ClusterFault.KillOne)
             .With(plan => plan.WithReplicas(2, minInSync: 2)),
         ["takes-requests-of-any-leader-epoch"] = ClusterBug.OfRules(new AcceptsAnyEpoch()),
-        ["high-watermark-of-who-is-not-in-sync"] = ClusterBug
-            .OfRules(new WaitsForReplicasOutOfSync())
-            .Under(ClusterFault.CutFromNodes),
+        ["high-watermark-of-who-is-not-in-sync"] = ClusterBug.OfRules(new WaitsForReplicasOutOfSync()).Under(ClusterFault.CutFromNodes),
         ["shrinks-before-the-answer"] = ClusterBug.OfRules(new ShrinksAtOnce()).Under(ClusterFault.CutFromNodes),
         ["joins-before-it-has-caught-up"] = ClusterBug
             .OfRules(new JoinsAtOnce())

@@ -41,10 +41,7 @@ public sealed class NetworkScenario
         foreach (var id in Controllers.Concat(Brokers))
         {
             var config = ClusterNodes.Config(id, roles[id - 1], ClusterNodes.Voters(roles), [("min.insync.replicas", "2")]);
-            _nodes[id] = new SimulatedBroker(world, ClusterNodes.NameOf(id), config, bug: null)
-            {
-                Probe = new() { Published = OnImage },
-            };
+            _nodes[id] = new SimulatedBroker(world, ClusterNodes.NameOf(id), config, bug: null) { Probe = new() { Published = OnImage } };
         }
     }
 

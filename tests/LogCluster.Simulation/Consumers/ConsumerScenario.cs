@@ -31,12 +31,7 @@ public static class ConsumerScenario
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = bug is null };
         var (history, ledger) = (new ClusterHistory(world), new OwnershipLedger(world));
         var memberCount = seed % LargeGroupSeed == 0 ? 100 : world.Random.Next(3, 7);
-        var cluster = new SimulatedCluster(
-            world,
-            history,
-            PlanOf(world.Random, memberCount, hasGateways),
-            InjectedMemberBugs.Find(bug)
-        );
+        var cluster = new SimulatedCluster(world, history, PlanOf(world.Random, memberCount, hasGateways), InjectedMemberBugs.Find(bug));
         var workload = new ClusterWorkload(cluster, new Workload(world, history, cluster.Addresses));
         var violation = SimulationResult.ViolationOf(seed, () => Run(workload, ledger, memberCount));
         return new(seed, violation, world.TraceHash, world.EventCount, ledger.CommitCount, ledger.AssignmentCount, world.TraceLines);

@@ -26,9 +26,7 @@ public static class InjectedMemberBugs
     public static IEnumerable<string> Names => All.Keys;
 
     internal static ClusterBug Find(string? name) =>
-        name is null
-            ? ClusterBug.None
-            : new() { Probe = _ => new() { Groups = settings => settings with { MemberRules = All[name] } } };
+        name is null ? ClusterBug.None : new() { Probe = _ => new() { Groups = settings => settings with { MemberRules = All[name] } } };
 
     private sealed class AssignsOwned : MemberRules
     {

@@ -40,8 +40,7 @@ public static class DurabilityBugList
 
     private static ClusterBug OnDisk(Func<IDisk, DiskDecorator> wrap) => new() { OnDisk = () => new DiskBug(wrap) };
 
-    private static ClusterBug BeforeStart(Action<SimulatedDisk, string> change) =>
-        new() { OnDisk = () => new ChangedPartitions(change) };
+    private static ClusterBug BeforeStart(Action<SimulatedDisk, string> change) => new() { OnDisk = () => new ChangedPartitions(change) };
 
     private static void DeleteSwaps(SimulatedDisk disk, string directory)
     {

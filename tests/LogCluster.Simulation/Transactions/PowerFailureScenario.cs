@@ -31,10 +31,7 @@ public static class PowerFailureScenario
         );
 
     private static ClusterBug DropFlushes(SystemTopic topic) =>
-        new()
-        {
-            OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, path => path.Contains(topic.Name, StringComparison.Ordinal))),
-        };
+        new() { OnDisk = () => new DiskBug(disk => new UnflushedFiles(disk, path => path.Contains(topic.Name, StringComparison.Ordinal))) };
 
     private static TransactionPlan Plan(Random random)
     {

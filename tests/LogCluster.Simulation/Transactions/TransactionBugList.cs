@@ -65,8 +65,7 @@ public static class TransactionBugList
         : All.TryGetValue(name, out var bug) ? bug
         : throw new ArgumentException($"There is no bug {name}.", nameof(name));
 
-    private static ClusterBug OfRules(TransactionRules rules) =>
-        OfSettings(settings => settings with { Rules = rules });
+    private static ClusterBug OfRules(TransactionRules rules) => OfSettings(settings => settings with { Rules = rules });
 
     private static ClusterBug OfGroups(GroupRules rules) =>
         new() { Probe = _ => new NodeProbe { Groups = settings => settings with { Rules = rules } } };

@@ -26,13 +26,7 @@ public static class TransactionScenario
     public static SimulationResult Run(int seed, string? bug = null, bool keepTrace = false) =>
         Run(seed, TransactionPlan.Of, TransactionBugList.Find(bug), TransactionBugList.AllowsReloads(bug), keepTrace);
 
-    internal static SimulationResult Run(
-        int seed,
-        Func<Random, TransactionPlan> draw,
-        ClusterBug bug,
-        bool checksReloads,
-        bool keepTrace
-    )
+    internal static SimulationResult Run(int seed, Func<Random, TransactionPlan> draw, ClusterBug bug, bool checksReloads, bool keepTrace)
     {
         var world = new SimulatedWorld(seed) { KeepTrace = keepTrace, ChecksReloads = checksReloads };
         var history = new ClusterHistory(world);

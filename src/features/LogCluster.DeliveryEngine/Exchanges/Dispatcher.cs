@@ -242,7 +242,9 @@ internal sealed class Dispatcher
     {
         if (instruction.Id is not { } id)
             return (true, false);
-        var named = _schedule.Find(id).Where(found => !instruction.IsRelayed() || CrossPartitionRecords.Concerns(instruction, found.Message));
+        var named = _schedule
+            .Find(id)
+            .Where(found => !instruction.IsRelayed() || CrossPartitionRecords.Concerns(instruction, found.Message));
         var takesAll = action is ExchangeAction.Cancel or ExchangeAction.Replace;
         var (earlier, resends) = (new List<Scheduled>(), new List<ExchangeMessage>());
         long room = ExchangeContext.TurnBytes;
@@ -288,10 +290,7 @@ internal sealed class Dispatcher
 
     private void AcceptUnlessDuplicate(ExchangeMessage message, long appendedMs)
     {
-        if (
-            FindSighting(message) is { } seen
-            && _exchange.Rules.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs)
-        )
+        if (FindSighting(message) is { } seen && _exchange.Rules.IsDuplicate(appendedMs - seen.AppendedMs, Settings.DeduplicationWindowMs))
         {
             _exchange.Count(ExchangeOutcome.Duplicate);
             if (seen.DueMs > appendedMs)

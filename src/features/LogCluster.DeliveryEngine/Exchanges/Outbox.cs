@@ -307,8 +307,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private Delivery Fit(Delivery delivery)
     {
         var spareKey = IsDeadLetter(delivery.Message) ? $"{exchange.Id}:{delivery.Entry.Key.High}:{delivery.Message.DueMs}" : null;
-        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping)
-            ?? (delivery.Record, WaitReasons.Missing);
+        var (record, refusal) = _target?.Fit(delivery.Record, spareKey, exchange.Rules.Shipping) ?? (delivery.Record, WaitReasons.Missing);
         if ((CompressionCodec)delivery.Message.Codec is not CompressionCodec.None and var codec)
             record = _target?.Compress(record, codec) ?? record;
         return delivery with { Record = record, Refusal = refusal };

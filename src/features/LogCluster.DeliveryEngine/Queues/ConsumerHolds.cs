@@ -12,8 +12,7 @@ public sealed class ConsumerHolds
     private readonly DeliveryWindow _window;
     private readonly QueueRules _rules;
 
-    internal ConsumerHolds(DeliveryWindow window, QueueRules rules) =>
-        (_window, _rules, Prepared) = (window, rules, new(window));
+    internal ConsumerHolds(DeliveryWindow window, QueueRules rules) => (_window, _rules, Prepared) = (window, rules, new(window));
 
     public PreparedSettlements Prepared { get; }
 

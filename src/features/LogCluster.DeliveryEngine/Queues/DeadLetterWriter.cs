@@ -291,8 +291,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     {
         var own = copy?.Headers.Where(header => !header.Key.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal)) ?? [];
         var record = new OutgoingRecord(copy?.Key, copy?.Value, [.. own, .. trail, .. HeadersOf(letter)]);
-        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping)
-            ?? (record, null);
+        return target?.Fit(record, spareKey: $"{queue.Key}:{letter.Offset}:{EpochOf(letter)}", services.Rules.Shipping) ?? (record, null);
     }
 
     private int EpochOf(QueueNotes.DeadLetter letter) => queue.Source.Log.LeaderEpochs.EpochAt(letter.Offset).Value;

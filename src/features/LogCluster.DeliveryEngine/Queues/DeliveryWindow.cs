@@ -72,13 +72,7 @@ public sealed class DeliveryWindow
 
     /// <summary>Continues the state that a former leader has stored.</summary>
     /// <param name="logEndOffset">The stored state counts for no record from this offset on. Null for a queue without a log.</param>
-    public DeliveryWindow(
-        ShareState stored,
-        long? logEndOffset,
-        QueueSettings settings,
-        QueueRules rules,
-        IQueueObserver observer
-    )
+    public DeliveryWindow(ShareState stored, long? logEndOffset, QueueSettings settings, QueueRules rules, IQueueObserver observer)
     {
         (_rules, _observer, Settings) = (rules, observer, settings);
         var declared =

@@ -46,8 +46,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
                 queue.Source.TopicPartition,
                 "it has no state there; if this persists, stop its members and reset its offsets"
             );
-        var divergence =
-            error == ErrorCode.None && services.Rules.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;
+        var divergence = error == ErrorCode.None && services.Rules.FollowsTruncation ? QueueTruncation.FindDivergence(state, log) : null;
         if (divergence is { } offset)
             (error, state) = await TruncateAsync(state, offset);
         if (error != ErrorCode.None)

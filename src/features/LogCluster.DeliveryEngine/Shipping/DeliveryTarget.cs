@@ -48,9 +48,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
         var refusal = RefusalOf(record);
         if (refusal is not null || record.SizeBytesMax <= BatchBytesMax)
             return (record, refusal);
-        return rules.Compresses && FindCodec(record) is { } codec
-            ? (record with { Codec = codec }, null)
-            : (record, WaitReasons.TooLarge);
+        return rules.Compresses && FindCodec(record) is { } codec ? (record with { Codec = codec }, null) : (record, WaitReasons.TooLarge);
     }
 
     /// <summary>Sets the codec of a record's batch, unless the topic has its own, or the record could outgrow the batch.</summary>

@@ -270,7 +270,10 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
         while (_arrivals is [var early, ..] && Node.MonotonicMs - early.AtMs >= EarlyMsMax)
         {
             _passedOver.AddRange([
-                .. _arrivals.Select(arrival => arrival.Feed).Where(feed => feed.LeaderSession == early.Feed.LeaderSession).Except(_passedOver),
+                .. _arrivals
+                    .Select(arrival => arrival.Feed)
+                    .Where(feed => feed.LeaderSession == early.Feed.LeaderSession)
+                    .Except(_passedOver),
             ]);
             early.Feed.LeaderSession.Renew();
         }
@@ -324,7 +327,13 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
                 SendGot(leaderSession, message, report);
             else
                 _arrivals.Add(
-                    new(leaderSession.Feeds[message.Consumer], message, report.LeaderEpoch, monotonicMs, new(BodyPool.Retain(message.Content)))
+                    new(
+                        leaderSession.Feeds[message.Consumer],
+                        message,
+                        report.LeaderEpoch,
+                        monotonicMs,
+                        new(BodyPool.Retain(message.Content))
+                    )
                 );
         }
 
@@ -521,7 +530,11 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
                     continue;
                 // The leader must know the room of a busy consumer too, because a length limit spares those messages.
                 feed.Granted = (count, getsNoBytes ? feed.Granted.Bytes : feed.Forwarded.Bytes + share);
-                feed.LeaderSession.Grant(consumer.Id, feed.Granted, room == UnlimitedRoom ? feed.Forwarded.Count + UnlimitedReserve : count);
+                feed.LeaderSession.Grant(
+                    consumer.Id,
+                    feed.Granted,
+                    room == UnlimitedRoom ? feed.Forwarded.Count + UnlimitedReserve : count
+                );
             }
         }
 

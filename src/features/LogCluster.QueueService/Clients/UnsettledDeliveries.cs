@@ -17,7 +17,8 @@ internal sealed class UnsettledDeliveries
 
     public IEnumerable<UnsettledDelivery> All => _inOrder;
 
-    public IEnumerable<UnsettledDelivery> Of(LeaderSession leaderSession) => _inOrder.Where(delivery => delivery.LeaderSession == leaderSession);
+    public IEnumerable<UnsettledDelivery> Of(LeaderSession leaderSession) =>
+        _inOrder.Where(delivery => delivery.LeaderSession == leaderSession);
 
     public bool Contains(UnsettledDelivery delivery) => _byTag.ContainsKey(delivery.Tag);
 

@@ -52,16 +52,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         (_queue, _topology, _node, _declaration) = (queue, topology, node, queue.Options.Declaration);
         var user = Caller.TryParse(queue.Record.Owner)?.Principal;
         (_memory, _spill) = (new(node.Budgets.AmqpTemporary.ShareOf(user)), new(node, user));
-        _window = new(
-            ShareState.None with
-            {
-                StartOffset = 0,
-            },
-            null,
-            QueueSettings.Of(_declaration),
-            node.Queues.Services.Rules,
-            this
-        );
+        _window = new(ShareState.None with { StartOffset = 0 }, null, QueueSettings.Of(_declaration), node.Queues.Services.Rules, this);
         LeaderEpoch = node.NewNumber();
     }
 

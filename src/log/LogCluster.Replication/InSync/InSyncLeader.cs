@@ -113,12 +113,7 @@ internal sealed class InSyncLeader
         var followers = _followers;
         if (followers.Length == 0)
             return logEndOffset;
-        if (
-            !_parameters.Rules.MayCommit(
-                InSync.Members.Length,
-                _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount)
-            )
-        )
+        if (!_parameters.Rules.MayCommit(InSync.Members.Length, _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount)))
             return -1;
         var committed = logEndOffset;
         foreach (var follower in followers)

@@ -139,10 +139,7 @@ public sealed class PartitionReads
 
     private PartitionRead? WithDivergence(in PartitionRead empty, OffsetAndEpoch position)
     {
-        if (
-            position.Epoch == LeaderEpoch.None
-            || _context.Rules.DivergenceOf(EndOfEpoch(position.Epoch), position) is not { } diverging
-        )
+        if (position.Epoch == LeaderEpoch.None || _context.Rules.DivergenceOf(EndOfEpoch(position.Epoch), position) is not { } diverging)
             return null;
         var isKnown = diverging.Epoch != LeaderEpoch.None && position.Offset >= Log.LogStartOffset;
         return isKnown ? empty with { Diverging = diverging } : PartitionRead.Failed(ErrorCode.OffsetOutOfRange);

@@ -54,8 +54,7 @@ internal sealed class QuorumState(
     /// to be committed, because it may have the only complete log. Its own vote then does not count (Ongaro's dissertation, 4.2.2).
     /// </summary>
     public bool MayCampaign =>
-        Rules.LostEnd(Log) is null
-        && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
+        Rules.LostEnd(Log) is null && (IsVoter || (VoterHistory.LatestOffset >= HighWatermark && VoterHistory.Previous.Contains(Self)));
 
     public ElectionState Election { get; private set; } = election;
 

@@ -64,8 +64,7 @@ internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsComm
         var next = current.To(IsCommit ? TransactionState.PrepareCommit : TransactionState.PrepareAbort, wallClockMs) with
         {
             ProducerEpoch = HasOwnEpoch ? rules.EpochAfter(current.ProducerEpoch) : current.ProducerEpoch,
-            NextProducerId =
-                HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
+            NextProducerId = HasOwnEpoch && rules.IsExhausted(current.ProducerEpoch) ? FreshProducerId!.Value : Transaction.NoProducerId,
             StartedMs = isOngoing ? current.StartedMs : wallClockMs,
             ClientVersion = HasOwnEpoch ? Transaction.OwnEpochVersion : (short)0,
         };

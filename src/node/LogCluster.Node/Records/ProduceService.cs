@@ -66,7 +66,11 @@ public sealed class ProduceService(
     {
         call.StartedAt = node.Time.GetTimestamp();
         call.User = sender?.Caller.Principal;
-        call.Writer = new(RoutePermissions.AsOwner(sender?.Caller, node.Authorizer.Policy is not null), IsNode: sender is null, call.IsLocal);
+        call.Writer = new(
+            RoutePermissions.AsOwner(sender?.Caller, node.Authorizer.Policy is not null),
+            IsNode: sender is null,
+            call.IsLocal
+        );
         if (sender is not null)
             Authorize(sender.Value, call);
         var transaction = ProducedTransaction.Find(call, node.Partitions, config);

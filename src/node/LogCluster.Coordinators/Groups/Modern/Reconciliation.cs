@@ -66,8 +66,7 @@ internal static class Reconciliation
                 Revoking = member.Revoking.Clear(),
             };
 
-            bool HasRevoked(ImmutableSortedDictionary<T, int> items) =>
-                items.IsEmpty || rules.HasRevoked(reported?.Any(items.ContainsKey));
+            bool HasRevoked(ImmutableSortedDictionary<T, int> items) => items.IsEmpty || rules.HasRevoked(reported?.Any(items.ContainsKey));
         }
 
         /// <summary>Validates the identity and epoch of a heartbeat other than a join. Returns the error, or null if it is valid.</summary>
