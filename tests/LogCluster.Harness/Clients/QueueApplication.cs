@@ -25,7 +25,7 @@ public sealed class QueueApplication : IAsyncDisposable
                     new(StockClient.Reaching(bootstrap), StringComparer.Ordinal) { ["reconnect.backoff.max.ms"] = "200" },
                     Group,
                     Topic,
-                    record => VerdictOf(record.Value),
+                    record => OutcomeOf(record.Value),
                     (records, isConfirmed) => records.ForEach(record => _seen.Enqueue((record, isConfirmed)))
                 )),
         ];
@@ -56,7 +56,7 @@ public sealed class QueueApplication : IAsyncDisposable
         return new(bootstrap);
     }
 
-    public static Verdict VerdictOf(string value) =>
+    public static Acknowledgement OutcomeOf(string value) =>
         value switch
         {
             [.., '7'] => Acknowledgement.Reject,
@@ -70,7 +70,7 @@ public sealed class QueueApplication : IAsyncDisposable
     /// <summary>Waits until each record is accepted or a dead letter, or the time is over. Returns the dead letters.</summary>
     public async Task<string[]> DrainAsync(string bootstrap, IEnumerable<string> values, TimeSpan timeout)
     {
-        var accepted = Seen.Select(seen => seen.Record.Value).Where(value => VerdictOf(value) == Acknowledgement.Accept);
+        var accepted = Seen.Select(seen => seen.Record.Value).Where(value => OutcomeOf(value) == Acknowledgement.Accept);
         string[] letters = [];
         await Wait.IsReachedAsync(
             () =>
@@ -99,7 +99,7 @@ public sealed class QueueApplication : IAsyncDisposable
         {
             var (own, verdict, deaths) = (
                 attempts[value].OrderBy(one => (one.Record.Attempt, one.IsConfirmed)).ToList(),
-                VerdictOf(value),
+                OutcomeOf(value),
                 letters[value].Count()
             );
             if (deaths == 0 && (own.Count == 0 || verdict != Acknowledgement.Accept))

@@ -135,7 +135,7 @@ public sealed class SecuredRollTests : IAsyncLifetime
         var letters = kafkaHome is null ? await queue.DrainAsync(clients, jobs, Wait.DefaultTimeout) : [];
         Assert.Empty(
             QueueApplication.Violations(
-                jobs.Where(job => kafkaHome is null || QueueApplication.VerdictOf(job) == Acknowledgement.Accept),
+                jobs.Where(job => kafkaHome is null || QueueApplication.OutcomeOf(job) == Acknowledgement.Accept),
                 queue.Seen,
                 letters,
                 isOrdered: false

@@ -43,11 +43,11 @@ public sealed class OutageScenario
         var plan = ClusterPlan.Under(world.Random, []) with { Topics = [], MoreSettings = Settings };
         // Half of the seeds emulate a mixed cluster, in which the first nodes report no compaction marks.
         var silentCount = world.Random.Next(2) * world.Random.Next(1, 4);
-        var bug = new ClusterBug
+        var injected = new ClusterBug
         {
             Probe = id => new() { Replication = context => context with { Rules = new InjectedOutageBugs(bug, id > silentCount) } },
         };
-        (_world, _cluster) = (world, new(world, history, plan, bug));
+        (_world, _cluster) = (world, new(world, history, plan, injected));
         _workload = new(world, history, _cluster.Addresses);
         _writer = new(new(_cluster, _workload));
     }

@@ -68,7 +68,7 @@ internal sealed class QueueLedger(SimulatedWorld world, bool ordersByKey, int ba
         first switch
         {
             { IsConfirmed: true } when first.Count == next.Count => "has the same attempt twice",
-            { IsConfirmed: true, Verdict: AcknowledgeType.Accept or AcknowledgeType.Reject } => "came again after its end",
+            { IsConfirmed: true, Outcome: AcknowledgeType.Accept or AcknowledgeType.Reject } => "came again after its end",
             { IsConfirmed: true } when next.ReceivedAt < first.HeldUntil + TimeSpan.FromMilliseconds(backoffMs << (first.Count - 1)) =>
                 "came again too early",
             _ => null,
@@ -80,10 +80,10 @@ internal sealed class QueueLedger(SimulatedWorld world, bool ordersByKey, int ba
             ({ Count: > DeliveryLimit }, _) => "exceeds the limit of attempts",
             ({ Count: > 1 }, _) or (_, [_, ..]) when HasFlawlessWorkers => "has used an attempt although no worker failed",
             (_, [_, _, ..]) => "has two dead letters",
-            ({ IsConfirmed: true, Verdict: AcknowledgeType.Accept }, [_]) => "is accepted and dead",
+            ({ IsConfirmed: true, Outcome: AcknowledgeType.Accept }, [_]) => "is accepted and dead",
             (_, [{ Value: "" }]) => RestlessOperator.MayBeTooLarge(record) ? null : "has lost its body",
             (_, [var letter]) => IsCopy(letter, record) ? null : "has a wrong dead letter",
-            ({ Verdict: AcknowledgeType.Accept }, _) => null,
+            ({ Outcome: AcknowledgeType.Accept }, _) => null,
             _ => "is lost",
         };
 
@@ -107,18 +107,18 @@ internal sealed class Delivery(string worker, TextRecord record, int count, Time
     /// <summary>The worker could be sure of its lock until then. Clocks of nodes count whole milliseconds.</summary>
     public TimeSpan HeldUntil { get; private set; } = askedAt + TimeSpan.FromMilliseconds(QueueLedger.LockMs - 1);
 
-    public AcknowledgeType? Verdict { get; private set; }
+    public AcknowledgeType? Outcome { get; private set; }
 
     public bool IsConfirmed { get; set; }
 
-    public void Decide(AcknowledgeType verdict, TimeSpan now)
+    public void Decide(AcknowledgeType outcome, TimeSpan now)
     {
-        Verdict = verdict;
+        Outcome = outcome;
         EndHold(now);
     }
 
     public void EndHold(TimeSpan now) => HeldUntil = now < HeldUntil ? now : HeldUntil;
 
     public override string ToString() =>
-        $"{record.Partition}@{record.Offset} #{count} from {receivedAt} to {HeldUntil}, {Verdict}{(IsConfirmed ? " confirmed" : "")}";
+        $"{record.Partition}@{record.Offset} #{count} from {receivedAt} to {HeldUntil}, {Outcome}{(IsConfirmed ? " confirmed" : "")}";
 }

@@ -56,7 +56,7 @@ internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, 
         }
         catch (IOException)
         {
-            // The verdicts stay unconfirmed.
+            // The outcomes stay unconfirmed.
         }
     }
 
@@ -81,7 +81,7 @@ internal sealed class QueueWorker(ClusterWorkload workload, QueueLedger ledger, 
                 {
                     FirstOffset = delivery.Record.Offset,
                     LastOffset = delivery.Record.Offset,
-                    AcknowledgeTypes = [(sbyte)delivery.Status!],
+                    AcknowledgeTypes = [(sbyte)delivery.Outcome!],
                 }
             );
         }
