@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Storage.Checkpoints;
 
 namespace LogCluster.Storage.Segments;

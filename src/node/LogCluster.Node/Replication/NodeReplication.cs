@@ -53,7 +53,7 @@ public sealed class NodeReplication : IDisposable
         _isrEvents = new IsrEvents(_brokers, _time, _logger);
         Quotas = new ReplicationQuotas(config, _time);
         Moves = new DirectoryMoves(self, directories, _assignments, _brokers, Quotas.Moves, _time, runtime.Logging.Of(LogArea.Storage));
-        var fetching = FetcherSettings.From(config) with { Interleave = runtime.Failpoints.InterleaveFetcher };
+        var fetching = FetcherSettings.From(config);
         _listener = fetching.Listener;
         _recovery = new ReplicaRecovery(
             self,
@@ -74,7 +74,10 @@ public sealed class NodeReplication : IDisposable
             _time,
             _logger,
             _loops
-        );
+        )
+        {
+            Interleave = runtime.Failpoints.InterleaveFetcher,
+        };
         BrokerRestarted += _fetchers.Disconnect;
     }
 

@@ -54,6 +54,9 @@ internal sealed partial class ReplicaFetcher(
     private long? _unreachableSince;
     private Task? _loop;
 
+    /// <inheritdoc cref="NodeFailpoints.InterleaveFetcher"/>
+    public Action? Interleave { get; init; }
+
     public void Start(BackgroundLoops loops, IDialer dialer) =>
         _loop ??= dialer.RunOnLoopAsync(() => loops.RunAsync("replica fetcher", RunAsync));
 
@@ -238,7 +241,7 @@ internal sealed partial class ReplicaFetcher(
         while (!_session.IsFull)
         {
             await _wakes.WaitAsync(wakes, pause);
-            settings.Interleave?.Invoke();
+            Interleave?.Invoke();
             // Read the version before the check. Otherwise a response that arrives between both would never wake this loop.
             wakes = _wakes.Version;
             if (_isStopping || underWay.IsAnswered)

@@ -32,6 +32,9 @@ internal sealed class ReplicaFetchers(
     private bool _isStarted;
     private bool _isStopped;
 
+    /// <inheritdoc cref="NodeFailpoints.InterleaveFetcher"/>
+    public Action? Interleave { get; init; }
+
     public void Start()
     {
         lock (_lock)
@@ -112,7 +115,10 @@ internal sealed class ReplicaFetchers(
         if (_fetchers.TryGetValue((source, index), out var known))
             return known;
         var client = new PeerClient(dialer, $"broker-{self}-fetcher-{index}", time);
-        var fetcher = new ReplicaFetcher(new ReplicaSource(self, source, brokers, settings, client), settings, quota, failed, time, logger);
+        var fetcher = new ReplicaFetcher(new ReplicaSource(self, source, brokers, settings, client), settings, quota, failed, time, logger)
+        {
+            Interleave = Interleave,
+        };
         _fetchers.Add((source, index), fetcher);
         if (_isStarted)
             fetcher.Start(loops, dialer);

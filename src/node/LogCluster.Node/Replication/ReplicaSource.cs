@@ -177,9 +177,6 @@ internal sealed record FetcherSettings(
     /// <summary>Whether an empty replica of a tiered log skips the records that are already in the object store (KIP-1023).</summary>
     public bool SkipsCopied { get; init; }
 
-    /// <inheritdoc cref="Runtime.NodeFailpoints.InterleaveFetcher"/>
-    public Action? Interleave { get; init; }
-
     public static FetcherSettings From(NodeConfig config) =>
         new(
             (config.InterBrokerListenerName ?? config.SecurityInterBrokerProtocol ?? "PLAINTEXT").ToUpperInvariant(),
