@@ -12,7 +12,7 @@ internal static class Report
         foreach (var call in compared)
         {
             var why = call.Accepted.Count > 0 ? $": {string.Join("; ", call.Accepted)}" : "";
-            output.WriteLine($"| {call.Call.Api} | {call.Call.Version} | {call.Call.Name} | {call.Status}{why} |");
+            output.WriteLine($"| {call.Call.Api} | {call.Call.Version} | {call.Call.Name} | {call.Verdict}{why} |");
         }
 
         foreach (var call in compared.Where(call => call.Differences.Count > 0))
@@ -27,8 +27,8 @@ internal static class Report
 
         output.WriteLine();
         output.WriteLine(
-            $"{compared.Count} calls: {compared.Count(call => call.Status == "equal")} equal, "
-                + $"{compared.Count(call => call.Status == "accepted")} different for an accepted reason, "
+            $"{compared.Count} calls: {compared.Count(call => call.Verdict == "equal")} equal, "
+                + $"{compared.Count(call => call.Verdict == "accepted")} different for an accepted reason, "
                 + $"{compared.Count(call => call.Differences.Count > 0)} different"
         );
     }
