@@ -14,7 +14,7 @@ public sealed class GroupIncidentTests
 {
     public const string AlertPrefix = "LogClusterConsumer";
 
-    private static readonly (string Group, string Verdict, string? Alert)[] Expected =
+    private static readonly (string Group, string Status, string? Alert)[] Expected =
     [
         ("aborted", "Healthy", null),
         ("ahead", "BeyondEnd", "LosingRecords"),
