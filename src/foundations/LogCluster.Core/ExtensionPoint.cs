@@ -9,7 +9,7 @@ public sealed class ExtensionPoint<T>
 {
     private T? _current;
 
-    /// <summary>The implementation; null while its feature is not running.</summary>
+    /// <summary>The implementation; null until a feature registers it. It remains set after the feature stops.</summary>
     public T? Current => Volatile.Read(ref _current);
 
     /// <summary>The implementation of a feature that every node installs before it loads metadata.</summary>

@@ -46,30 +46,46 @@ internal sealed class LeaderTable(
         }
     }
 
-    /// <summary>Routes the link messages for queue leaders to their loops.</summary>
+    /// <summary>Registers the handler of each link message for queue leaders. It runs on the addressed leader's loop.</summary>
     public void RegisterHandlers()
     {
-        links.Route<QueueUpdate>((update, message) => Post(update.Queue, update.Partition, message));
-        links.Route<QueueHandover>((handover, message) => Post(handover.Queue, handover.Partition, message));
-        links.Route<QueueRoom>((room, message) => Post(room.Queue, partition: 0, message));
-        links.Route<QueueAppend>((append, message) => Post(append.Queue, partition: 0, message));
-        links.Route<CountMessages>(Post);
-        links.Route<PurgeMessages>(Post);
-        links.Route<ReadMessage>(Post);
-        links.Route<SkipMessage>(Post);
-        links.Route<PrepareSettlements>(Post);
-        links.Route<CommitSettlements>(Post);
-        links.Route<StageMessages>(Post);
-        links.Route<CommitPrepared>(Post);
-        links.Route<AbortPrepared>(Post);
+        Handle<QueueUpdate>(update => (update.Queue, update.Partition), (leader, message) => leader.UpdateAsync(message));
+        Handle<QueueHandover>(former => (former.Queue, former.Partition), (leader, former, call) => leader.ApplyHandover(former, call));
+        Handle<QueueAppend>(append => (append.Queue, 0), (leader, append, call) => leader.Append(append, call));
+        Handle<QueueRoom>(room => (room.Queue, 0), RespondAfterDispatch);
+        Handle<CountMessages>(PartitionOf, RespondAfterDispatch);
+        Handle<PurgeMessages>(PartitionOf, RespondAfterDispatch);
+        Handle<ReadMessage>(PartitionOf, RespondAfterDispatch);
+        Handle<SkipMessage>(PartitionOf, RespondAfterDispatch);
+        HandleStep<PrepareSettlements>((participant, step) => participant.Prepare(step));
+        HandleStep<CommitSettlements>((participant, step) => participant.CommitOnePhase(step));
+        HandleStep<StageMessages>((participant, step) => participant.Stage(step));
+        HandleStep<CommitPrepared>((participant, step) => participant.Complete(step.Producer, isCommit: true));
+        HandleStep<AbortPrepared>((participant, step) => participant.Complete(step.Producer, isCommit: false));
+
+        static void RespondAfterDispatch(QueueLeader leader, IMessage request, Incoming call) => leader.RespondAfterDispatch(call);
     }
 
-    private void Post(LeaderOperation operation, Incoming message) => Post(operation.Queue, operation.Partition, message);
+    private static (Uuid, int) PartitionOf(LeaderOperation operation) => (operation.Queue, operation.Partition);
 
-    private void Post(Uuid queue, int partition, Incoming message)
+    private void HandleStep<T>(Func<TransactionParticipant, T, ErrorCode> execute)
+        where T : ParticipantOperation =>
+        Handle<T>(PartitionOf, (leader, step, call) => leader.Transactions.RespondWhenStored(call, execute(leader.Transactions, step)));
+
+    private void Handle<T>(Func<T, (Uuid, int)> partitionOf, Action<QueueLeader, T, Incoming> handle)
+        where T : IMessage => Handle(partitionOf, (leader, message) =>
+        {
+            handle(leader, (T)message.Body, message);
+            return ValueTask.CompletedTask;
+        });
+
+    private void Handle<T>(Func<T, (Uuid, int)> partitionOf, LeaderHandler handle)
+        where T : IMessage => links.Route<T>((body, message) => Post(partitionOf(body), message, handle));
+
+    private void Post((Uuid Queue, int Partition) target, Incoming message, LeaderHandler handle)
     {
         // No change of the metadata would announce the death of a node that is fenced already.
-        var isTaken = node.IsLive(message.From) && Open(queue, partition)?.TryPost(message) == true;
+        var isTaken = node.IsLive(message.From) && Open(target.Queue, target.Partition)?.TryPost(message, handle) == true;
         if (!isTaken)
             links.Refuse(message);
     }
@@ -244,3 +260,6 @@ internal sealed class LeaderTable(
         }
     }
 }
+
+/// <summary>Handles one link message on the loop of its queue leader.</summary>
+internal delegate ValueTask LeaderHandler(QueueLeader leader, Incoming message);

@@ -90,7 +90,9 @@ internal sealed class QueueLeader
 
     private long DeleteAtMs => _partition > 0 || _consumers.ConsumerCount > 0 || !_router.IsEmpty ? long.MaxValue : _lifetime.DueMs;
 
-    public bool TryPost(Incoming message) => _inbox.TryPost(new Command.Receive(message));
+    public bool TryPost(Incoming message, LeaderHandler handle) => _inbox.TryPost(new Command.Receive(message, handle));
+
+    public TransactionParticipant Transactions => _transactions;
 
     public void OnBreak(NodeId peer, bool isGone) => _inbox.TryPost(new Command.Break(peer, isGone));
 
@@ -155,7 +157,7 @@ internal sealed class QueueLeader
         _pendingRequests.ForEach(request => _links.Refuse(request));
         foreach (var command in TakeAll())
         {
-            if (command is Command.Receive(var message))
+            if (command is Command.Receive(var message, _))
                 _links.Refuse(message);
             (command as Command.Describe)?.Result.TrySetResult(null);
             (command as Command.Drain)?.IsStored.TrySetResult(false);
@@ -210,7 +212,7 @@ internal sealed class QueueLeader
             foreach (var command in TakeAll())
             {
                 commands.Add(command);
-                if (command is Command.Receive({ Body: QueueUpdate { State: not null } update }))
+                if (command is Command.Receive({ Body: QueueUpdate { State: not null } update }, _))
                     heard.Add(update.LeaderSession);
             }
         }
@@ -256,11 +258,11 @@ internal sealed class QueueLeader
     {
         switch (command)
         {
-            case Command.Receive(var message) when !IsOpen:
+            case Command.Receive(var message, _) when !IsOpen:
                 _links.Refuse(message);
                 break;
-            case Command.Receive(var message):
-                await ReceiveAsync(message);
+            case Command.Receive(var message, var handle):
+                await handle(this, message);
                 break;
             case Command.Break(var peer, var isGone):
                 _consumers.OnBreak(peer, isGone);
@@ -281,32 +283,24 @@ internal sealed class QueueLeader
         }
     }
 
-    private async ValueTask ReceiveAsync(Incoming message)
+    /// <summary>Defers a request until this turn has delivered and expired messages, so that its response is current.</summary>
+    public void RespondAfterDispatch(Incoming request) => _pendingRequests.Add(request);
+
+    public void Append(QueueAppend append, Incoming call)
     {
-        switch (message.Body)
-        {
-            case QueueUpdate update:
-                await UpdateAsync(message, update);
-                break;
-            case CountMessages or PurgeMessages or QueueRoom or ReadMessage or SkipMessage:
-                _pendingRequests.Add(message);
-                break;
-            case QueueAppend append:
-                _links.Respond(message, new QueueCounts { Messages = _store.Append(append.Contents) });
-                LinkBodies.Release(append);
-                break;
-            case ParticipantOperation call:
-                _transactions.Receive(message, call);
-                break;
-            case QueueHandover former:
-                _store.ApplyHandover(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
-                _links.Respond(message, new QueueCounts());
-                break;
-        }
+        _links.Respond(call, new QueueCounts { Messages = _store.Append(append.Contents) });
+        LinkBodies.Release(append);
     }
 
-    private async ValueTask UpdateAsync(Incoming message, QueueUpdate update)
+    public void ApplyHandover(QueueHandover former, Incoming call)
     {
+        _store.ApplyHandover(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
+        _links.Respond(call, new QueueCounts());
+    }
+
+    public async ValueTask UpdateAsync(Incoming message)
+    {
+        var update = (QueueUpdate)message.Body;
         if (!_consumers.TryUpdate(message.From, update))
             return;
         if (update.IsUrgent && _consumers.Unstored.Count > 0)
@@ -580,7 +574,7 @@ internal sealed class QueueLeader
         /// <summary>A command that only wakes the loop.</summary>
         public static readonly Command Wake = new();
 
-        public sealed record Receive(Incoming Message) : Command;
+        public sealed record Receive(Incoming Message, LeaderHandler Handle) : Command;
 
         public sealed record Break(NodeId Peer, bool IsGone) : Command;
 

@@ -41,18 +41,16 @@ internal sealed class TransactionParticipant(
         }
     }
 
-    public void Receive(Incoming request, ParticipantOperation call)
+    /// <summary>Withholds the settled messages from other consumers until the transaction ends.</summary>
+    public ErrorCode Prepare(PrepareSettlements step) => Prepare(step.TransactionalId, step.Producer, step.Settled);
+
+    /// <summary>Commits the settlements of a transaction that involves only this queue partition, without a coordinator.</summary>
+    public ErrorCode CommitOnePhase(CommitSettlements step) => Prepare(transactionalId: null, step.Producer, step.Settled);
+
+    /// <summary>Releases a step's request, and sends its result once the queue state is stored.</summary>
+    public void RespondWhenStored(Incoming request, ErrorCode error)
     {
-        var error = call switch
-        {
-            PrepareSettlements prepare => Prepare(prepare.TransactionalId, call.Producer, prepare.Settled),
-            CommitSettlements commit => Prepare(transactionalId: null, call.Producer, commit.Settled),
-            StageMessages stage => Stage(stage),
-            CommitPrepared => Complete(call.Producer, isCommit: true),
-            AbortPrepared => Complete(call.Producer, isCommit: false),
-            _ => ErrorCode.InvalidRequest,
-        };
-        LinkBodies.Release(call);
+        LinkBodies.Release(request.Body);
         var storing = store.StoreAsync();
         node.Spawn(async () => links.Respond(request, await storing ? new TransactionResponse { Code = (short)error } : null));
     }
@@ -100,14 +98,14 @@ internal sealed class TransactionParticipant(
         bool IsOwn(long offset, Holder holder) => holder is AttachedChannel channel && owners.Contains((offset, channel.Id));
     }
 
-    private ErrorCode Stage(StageMessages call)
+    public ErrorCode Stage(StageMessages call)
     {
         Track(call.Producer, call.TransactionalId);
         _staged ??= new(store, node.Budgets.AmqpTemporary.ShareOf(Caller.TryParse(queue.Record.Owner)?.Principal));
         return _staged.Stage(call);
     }
 
-    private ErrorCode Complete((long Id, short Epoch) producer, bool isCommit)
+    public ErrorCode Complete((long Id, short Epoch) producer, bool isCommit)
     {
         _undecided.Remove(producer);
         _staged?.Complete(producer, isCommit);

@@ -77,7 +77,7 @@ public sealed class MemoryLimit(long limitBytes)
         {
             lock (limit._lock)
             {
-                // The grant includes the eighth that the rule of shares leaves free for the pool's next user.
+                // Include one eighth of headroom, which the per-user limit reserves for the pool's next user.
                 var usedBytes = pool.UsedBytes;
                 var wantedBytes = (((usedBytes >> _stepBits) + 1) << _stepBits) / 7 * 8;
                 Volatile.Write(ref _grantedBytes, Math.Clamp(wantedBytes, _reserveBytes, ReachableBytes));
