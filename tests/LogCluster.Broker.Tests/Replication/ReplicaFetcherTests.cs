@@ -65,16 +65,23 @@ public sealed class ReplicaFetcherTests
         var cluster = trial.Cluster;
         cluster.Run(() => trial.PutAsync());
 
-        // The new partition causes two overlapping fetches. After each wakeup, the thread stands still until the long poll has ended.
-        preempt = () => cluster.World.RunFor(TimeSpan.FromSeconds(1));
+        // A new partition causes two overlapping fetches, so the first response wakes the fetcher while it awaits the second. After some
+        // wakeups, its thread stands still until the long poll has ended.
+        preempt = () =>
+        {
+            if (cluster.World.Random.Next(2) == 0)
+                cluster.World.RunFor(TimeSpan.FromSeconds(1));
+        };
         cluster.Run(1, async connection =>
         {
-            var request = Requests.CreateTopic("other", partitions: -1);
-            (request.Topics[0].ReplicationFactor, request.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1, 2] }]);
-            await connection.CallAsync(request, Requests.CreateTopicsVersion);
-            await trial.WaitAsync(10);
-            preempt = null;
-            Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(Trial.Topic, Batches.Of("a"))).ErrorCode);
+            for (var i = 0; i < 20; i++)
+            {
+                var request = Requests.CreateTopic($"other{i}", partitions: -1);
+                (request.Topics[0].ReplicationFactor, request.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1, 2] }]);
+                await connection.CallAsync(request, Requests.CreateTopicsVersion);
+                await trial.WaitAsync(4);
+                Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(Trial.Topic, Batches.Of("a"))).ErrorCode);
+            }
         });
     }
 
