@@ -21,7 +21,8 @@ public interface IReplicatedLog
     bool IsLeader { get; }
 
     /// <summary>
-    /// False if this node is the leader but the ISR is too small for an append. This is only a hint: the next append may still be rejected.
+    /// Whether the ISR is large enough for an append; false only on a leader with too few in-sync replicas. This is only a hint: the next
+    /// append may still be rejected.
     /// </summary>
     bool TakesAppends => true;
 
@@ -45,9 +46,9 @@ public interface IReplicatedLog
     int BatchBytesMax => int.MaxValue;
 
     /// <summary>
-    /// Appends one batch as leader, at the base offset that it was built for; its leader epoch is set in place. Returns the offset of its
-    /// first record, or null when this node no longer leads, or the log no longer ends where the batch begins. Throws
-    /// <see cref="IOException"/> when the disk fails; then nothing was appended.
+    /// Appends one batch as leader, sets its leader epoch in place, and returns its base offset. Returns null if this node is no longer the
+    /// leader, or the batch's base offset differs from the log end offset. Throws <see cref="IOException"/>, and appends nothing, if the
+    /// disk fails.
     /// </summary>
     long? TryAppend(Memory<byte> batch);
 

@@ -20,15 +20,20 @@ internal sealed class CredentialChain(S3Address location) : AWSCredentials
     /// <summary>How long a result is reused. Providers have their own caches, and renew credentials minutes before they expire.</summary>
     private const int ReuseMs = 1_000;
 
-    /// <summary>The minimum time between two reloads of the profile that rejected requests cause.</summary>
+    /// <summary>The minimum interval between credential profile reloads after rejected requests.</summary>
     private const int ReloadPauseMs = 5_000;
 
-    /// <summary>When a hung provider is replaced. The limit doubles each time, because the SDK cannot terminate its process.</summary>
+    /// <summary>
+    /// The initial timeout after which a hung credential provider is replaced. It doubles each time, because the SDK cannot terminate the
+    /// provider's process.
+    /// </summary>
     private const int LoadTimeoutMsMin = 15_000;
 
     private const int LoadTimeoutMsMax = 900_000;
 
-    /// <summary>How long a request waits for credentials. Callers wait longer, so the error names the provider.</summary>
+    /// <summary>
+    /// How long a request waits for credentials. It is shorter than the callers' timeouts, so that the error can name the provider.
+    /// </summary>
     private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(8);
 
     private readonly Lock _lock = new();

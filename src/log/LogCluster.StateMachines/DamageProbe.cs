@@ -9,7 +9,9 @@ namespace LogCluster.StateMachines;
 /// </summary>
 internal static class DamageProbe
 {
-    /// <summary>The first readable offset after <paramref name="damaged"/>, or <paramref name="upToOffset"/>.</summary>
+    /// <summary>
+    /// Returns the first readable offset after <paramref name="damaged"/>, or <paramref name="upToOffset"/> if there is none.
+    /// </summary>
     public static long NextReadable(IReplicatedLog log, long damaged, long upToOffset)
     {
         long distance = 1;

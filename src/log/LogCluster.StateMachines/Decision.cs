@@ -14,7 +14,7 @@ public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Record
     /// </summary>
     public long? DependsOnOffset { get; init; }
 
-    /// <summary>Set when a later command resolves the reply: the host then ignores <see cref="Reply"/>.</summary>
+    /// <summary>The reply that a later command will resolve, if any. When it is set, the host ignores <see cref="Reply"/>.</summary>
     public DeferredReply<TReply>? Deferred { get; init; }
 
     /// <summary>
@@ -33,7 +33,7 @@ public readonly record struct Decision<TReply>(IReadOnlyList<StateRecord> Record
     /// </summary>
     public Action? Committed { get; init; }
 
-    /// <summary>A reply without records.</summary>
+    /// <summary>Converts a reply to a decision that writes no records.</summary>
     public static implicit operator Decision<TReply>(TReply reply) => new([], reply);
 
     /// <summary>This decision without its typed reply, for the host to execute.</summary>

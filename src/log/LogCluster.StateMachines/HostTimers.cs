@@ -125,7 +125,7 @@ public sealed class HostTimers : IDisposable
         _cancelled = 0;
     }
 
-    /// <summary>Drops cancelled timers as soon as they are the larger part of the queue.</summary>
+    /// <summary>Purges cancelled timers once they make up most of the queue.</summary>
     internal void OnCancelled()
     {
         if (++_cancelled * 2 <= _queue.Count)
@@ -163,8 +163,8 @@ public sealed class HostTimer
     internal Func<Decision<NoReply>> OnDue { get; }
 
     /// <summary>
-    /// Moves the deadline to <paramref name="afterMs"/> from now. False when the timer is no longer armed, or when that would be
-    /// earlier than its present deadline: the caller then needs a new timer.
+    /// Postpones the deadline to <paramref name="afterMs"/> from now. Returns false if the timer is disarmed or the new deadline would be
+    /// earlier; the caller must then schedule a new timer.
     /// </summary>
     public bool TryPostpone(long afterMs)
     {

@@ -17,7 +17,7 @@ public interface IStateMachine
     /// <summary>Gives the state machine access to its host. Called once, before any other method.</summary>
     void Attach(ICommandHost host) { }
 
-    /// <summary>Converts a decided record to the format that the log has now, before the host writes it.</summary>
+    /// <summary>Converts a command's record to the log's current format, before the host writes it.</summary>
     StateRecord InCurrentFormat(StateRecord record) => record;
 
     void Apply(AppliedRecord record);

@@ -27,7 +27,7 @@ internal sealed class LogApplier(IReplicatedLog log, IStateMachine machine, Offs
     /// <summary>How much of the log has been applied since the last snapshot.</summary>
     public long BytesSinceSnapshot { get; private set; }
 
-    /// <summary>Receives every damaged part of the log, which the applier then skips. Null where damage is a failure.</summary>
+    /// <summary>The callback for corrupt log ranges, which the applier then skips. If it is null, corruption is a failure.</summary>
     public Action<Exception>? DamageReport { get; set; }
 
     /// <summary>Subtracts the <paramref name="logBytes"/> that a new snapshot covers from <c>BytesSinceSnapshot</c>.</summary>
@@ -237,7 +237,8 @@ internal sealed class SnapshotLoad(SnapshotReader reader, IStateMachine machine)
     public long LastLogTimestampMs => reader.LastLogTimestampMs;
 
     /// <summary>
-    /// Applies the next batch. True when there was none left. Throws <see cref="InvalidDataException"/> when the snapshot is damaged.
+    /// Applies the snapshot's next batch, or returns true if no batches remain. Throws <see cref="InvalidDataException"/> if the snapshot
+    /// is corrupt.
     /// </summary>
     public bool ApplyNext()
     {

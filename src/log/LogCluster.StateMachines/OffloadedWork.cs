@@ -3,6 +3,10 @@ namespace LogCluster.StateMachines;
 /// <summary>Runs a computation outside the host loop, and posts the result back to the loop.</summary>
 internal static class OffloadedWork
 {
+    /// <summary>
+    /// Runs <c>compute</c> outside the host loop, then schedules <c>onComputed</c> on the loop unless the host has discarded its transient
+    /// state.
+    /// </summary>
     /// <param name="post">Runs a command that writes nothing on the loop.</param>
     public static async Task RunAsync<T>(
         Func<T> compute,

@@ -5,11 +5,11 @@ namespace LogCluster.StateMachines;
 /// <summary>A command that waits in the host's mailbox, and after execution waits in <see cref="PendingReplies"/> for its commit.</summary>
 internal abstract class PendingCommand<TMachine>
 {
-    /// <summary>False for a command that only reads: the host runs it even while the log rejects appends.</summary>
+    /// <summary>Whether the command may write records. A read-only command runs even while the log rejects appends.</summary>
     public bool MayWrite { get; init; } = true;
 
     /// <summary>
-    /// True for a command that may write a part of a transaction: the batch then belongs to its producer, and no other command shares it.
+    /// Whether the command requires its own batch, because it may write transactional records and such a batch belongs to one producer.
     /// </summary>
     public bool HasOwnBatch { get; init; }
 
@@ -71,7 +71,7 @@ internal sealed class PendingCommand<TMachine, TReply>(Func<TMachine, long, Deci
     }
 }
 
-/// <summary>A command of the machine itself: a timer that is due, or the first decision of a leadership.</summary>
+/// <summary>A command that the state machine itself issues: an expired timer, or its first decision as leader.</summary>
 internal sealed class OwnCommand<TMachine>(Func<Decision<NoReply>> decide) : PendingCommand<TMachine>
 {
     public override Decision Decide(TMachine machine, long nextOffset)

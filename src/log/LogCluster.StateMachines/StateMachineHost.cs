@@ -30,7 +30,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     /// <summary>How long a timer whose command failed waits before it runs again.</summary>
     private const int FailedTimerPauseMs = 1_000;
 
-    /// <summary>A batch of this size accepts no further command, so that it stays far below the size of a segment.</summary>
+    /// <summary>The batch size at which the host stops adding commands, so that batches stay far below the segment size.</summary>
     private static int TurnBytesMax => Knob.Of(1 << 20, min: 128);
 
     private readonly IReplicatedLog _log;
@@ -44,7 +44,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
     private readonly List<PendingCommand<TMachine>> _turn = [];
     private readonly List<(Decision Decision, long ReplyAfter)> _decisions = [];
 
-    /// <summary>The command that waits for a batch of its own while the earlier ones are appended.</summary>
+    /// <summary>The command that requires its own batch, and is waiting for the preceding commands to be appended.</summary>
     private PendingCommand<TMachine>? _next;
     private long _baseOffset;
     private readonly HostTimers _timers;
@@ -152,7 +152,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         return command.Task;
     }
 
-    /// <summary>Makes the host check its log: leadership may have changed.</summary>
+    /// <summary>Wakes the host loop, so that it checks its log for a leadership change.</summary>
     public void Wake() => _mailbox.TryPost(null);
 
     public async Task StopAsync()
@@ -398,7 +398,7 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         return null;
     }
 
-    /// <summary>Runs one command against the state. False when the command threw an exception and failed alone.</summary>
+    /// <summary>Runs one command against the state. Returns false if the command threw; other commands are unaffected.</summary>
     private bool TryDecide(PendingCommand<TMachine> command)
     {
         Decision decision;
@@ -450,6 +450,9 @@ public sealed class StateMachineHost<TMachine> : ICommandHost
         }
     }
 
+    /// <summary>
+    /// Adds a decision's records to the current batch, applies them, and records the offset that its reply must wait for.
+    /// </summary>
     /// <param name="from">The number of records that the batch had before the command.</param>
     private void CarryOut(in Decision decision, int from)
     {

@@ -116,10 +116,12 @@ public sealed class BrokerNode(
     /// <summary>True if the node is a broker and is below its connection limit.</summary>
     public bool AcceptsConnections => _service?.AcceptsConnections == true;
 
-    /// <summary>Fails when the node cannot continue; never completes otherwise.</summary>
+    /// <summary>A task that faults when the node has a fatal error. It never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
-    /// <summary>Fails with an <see cref="IOException"/> if a stalled disk blocks the shutdown; never completes otherwise.</summary>
+    /// <summary>
+    /// A task that faults with <see cref="IOException"/> if a stalled disk blocks shutdown. It never completes otherwise.
+    /// </summary>
     public Task StopStuck => _stuck.Task;
 
     /// <summary>Reports on the groups that this node coordinates. Null until startup completes, and on a controller-only node.</summary>
@@ -151,7 +153,8 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// Checks whether stopping this node now is safe for the cluster. It always is before the node joins the quorum. Thread-safe.
+    /// Checks whether this node can stop without harming the cluster. Stopping is always safe before the node joins the quorum.
+    /// Thread-safe.
     /// </summary>
     public Task<StopSafety> CheckStopAsync() => _stopCheck?.RunAsync() ?? Task.FromResult(new StopSafety([], []));
 
@@ -467,8 +470,8 @@ public sealed class BrokerNode(
     }
 
     /// <summary>
-    /// Hands over leadership, closes the connections, and then closes the logs, flushed and marked as cleanly closed. Waiting requests get
-    /// no response.
+    /// Shuts down the node: transfers leadership, closes connections, flushes and closes the logs, and records a clean shutdown. Waiting
+    /// requests get no response.
     /// </summary>
     public async Task StopAsync()
     {
@@ -484,7 +487,7 @@ public sealed class BrokerNode(
             Log.LogNodeStopped(Self, new Duration(time.GetElapsedTime(startedAt)));
     }
 
-    /// <summary>Stops the stages that exist.</summary>
+    /// <summary>Stops all startup stages that have been created so far.</summary>
     /// <param name="isClean">False after a failed startup. The logs are then not flushed, and the next startup recovers them.</param>
     private async Task CloseAsync(bool isClean)
     {

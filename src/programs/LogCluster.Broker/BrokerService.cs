@@ -201,8 +201,8 @@ internal sealed class BrokerService : IDisposable
     }
 
     /// <summary>
-    /// Closes the connections at once, and completes when no request is in progress. Returns the epoch of this broker's last registration;
-    /// -1 without one.
+    /// Closes the connections immediately, and waits for running requests to finish. Returns this broker's last registered epoch; -1 if it
+    /// never registered.
     /// </summary>
     public async Task<long> StopAsync()
     {

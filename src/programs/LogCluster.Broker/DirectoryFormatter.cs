@@ -131,6 +131,7 @@ public static class DirectoryFormatter
     private static string Describe(VoterSet? voters) =>
         voters is null or { Count: 0 } ? "" : $", first voters {string.Join(", ", voters.Keys.Select(key => key.Id))}";
 
+    /// <summary>Checks that an already formatted directory matches this node and the request, and returns its status line.</summary>
     /// <param name="named">The id of this directory among the initial controllers; null if it has none.</param>
     private static string Keep(string directory, MetaProperties formatted, NodeId self, Uuid? named, FormatRequest request)
     {

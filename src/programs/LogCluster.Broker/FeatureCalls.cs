@@ -7,7 +7,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Broker;
 
-/// <summary>The calls from the HTTP servers and the test cluster to the features of a broker that has started. Thread-safe.</summary>
+/// <summary>Extension methods through which the HTTP servers and the test cluster call a running broker's features. Thread-safe.</summary>
 public static class FeatureCalls
 {
     /// <summary>The listener kind of RabbitMQ and JMS clients.</summary>

@@ -11,7 +11,7 @@ public sealed class NodeModules
 {
     internal NodeModules(IReadOnlyList<INodeModule> all) => All = all;
 
-    /// <summary>All features, without definitions to install.</summary>
+    /// <summary>The default module list: all features, with no RabbitMQ definitions to install.</summary>
     public static NodeModules Default { get; } = Create(installation: null);
 
     /// <summary>The ports that the features can open.</summary>
@@ -19,7 +19,7 @@ public sealed class NodeModules
 
     internal IReadOnlyList<INodeModule> All { get; }
 
-    /// <summary>Lists all features. A module may use those above it, and stops before them.</summary>
+    /// <summary>Creates the list of all feature modules. A module may depend on earlier modules, and stops before them.</summary>
     /// <param name="installation">The RabbitMQ definitions and default user that a broker creates at startup; null for none.</param>
     public static NodeModules Create(Installation? installation) =>
         new([

@@ -26,7 +26,7 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     private readonly Action<RecoveryProgress> _opening;
     private readonly List<JournalLoops> _journals;
 
-    /// <summary>Directories whose device failed; each fails at most once.</summary>
+    /// <summary>The queue of log directories whose device has failed. Each directory is queued at most once.</summary>
     private readonly Mailbox<LogDirectory> _failed = new();
 
     private NodeStorage(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)
@@ -68,8 +68,8 @@ internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
     public bool IsBlank => Directories.All.All(directory => directory.Meta is null && !directory.HasLogs);
 
     /// <summary>
-    /// Checks, locks and recovers the log directories. Throws <see cref="IOException"/> with a one-sentence message; then nothing stays
-    /// open. <see cref="Format"/> comes next.
+    /// Checks, locks and recovers the log directories; call <see cref="Format"/> next. On failure, closes everything and throws
+    /// <see cref="IOException"/> with a one-sentence message.
     /// </summary>
     /// <param name="opening">Called before each log is opened.</param>
     public static NodeStorage Open(NodeRuntime runtime, NodeSettings settings, Action<RecoveryProgress> opening)

@@ -14,7 +14,8 @@ using LogCluster.Storage.Disk;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// <c>logcluster recover-quorum</c>: makes a stopped controller the only one, after the majority of the controllers was lost permanently.
+/// Implements <c>logcluster recover-quorum</c>, which makes a stopped controller the sole voter after a majority of the controllers is
+/// permanently lost.
 /// </summary>
 public static class QuorumRecovery
 {

@@ -13,7 +13,7 @@ public sealed class BackupHold
     }
 
     /// <summary>
-    /// The offset from which the running backup reads, even after DeleteRecords; <c>long.MaxValue</c> if none is running.
+    /// The offset from which the running backup reads, even after DeleteRecords; <c>long.MaxValue</c> if no backup is running.
     /// </summary>
     public long ReadOffset
     {

@@ -27,7 +27,8 @@ public sealed class FollowerAppends
     private LogState LogState => new(Log.LogStartOffset, Log.LogEndOffset, Log.LeaderEpochs);
 
     /// <summary>
-    /// The hidden partition that fetches for this one during a refetch. Null without a refetch, and once its leader epoch has ended.
+    /// The hidden partition that fetches a new copy of this log during a refetch. Null if no refetch is running, or its leader epoch has
+    /// ended.
     /// </summary>
     public Partition? Replacement
     {
@@ -68,7 +69,9 @@ public sealed class FollowerAppends
     /// <summary>Whether the log must not change until the next step of a refetch.</summary>
     private bool AwaitsRefetch => Log.Marks.RequiresRefetch || _isCompleteReplacement;
 
-    /// <summary>Where this follower's next fetch begins; null while it does not follow, or its log awaits a repair or a refetch.</summary>
+    /// <summary>
+    /// The position of this follower's next fetch. Null if the replica is not a follower, or its log awaits a repair or refetch.
+    /// </summary>
     public FollowerPosition? Position
     {
         get

@@ -160,7 +160,8 @@ internal sealed class InSyncLeader
         InSync.Members.Length < _parameters.Rules.EffectiveMinInSync(minInSyncReplicas, ReplicaCount);
 
     /// <summary>
-    /// Returns false if the ISR has followers but none has fetched recently. True does not prove that this node is still the leader.
+    /// Returns whether an in-sync follower has fetched recently; also true early in the epoch, or if the ISR has no followers. True does
+    /// not prove that this node is still the leader.
     /// </summary>
     public bool HasFollowerContact(long monotonicMs) =>
         InSync.Members.Length == 1
@@ -202,9 +203,7 @@ internal sealed class InSyncLeader
         return kept.Count < InSync.Members.Length ? Propose(kept) : null;
     }
 
-    /// <summary>
-    /// Tells the controller that the leader has recovered, by proposing the ISR as it is. Recovery needs no further step.
-    /// </summary>
+    /// <summary>Reports leader recovery to the controller by proposing the unchanged ISR. Recovery requires no further step.</summary>
     public InSyncProposal? ProposeRecovered() => IsRecovering && InSync.Pending is null ? Propose(InSync.Members) : null;
 
     private InSyncProposal Propose(IEnumerable<NodeId> members)
@@ -234,8 +233,7 @@ internal sealed class InSyncLeader
     public void OnRejected() => _inSync = InSync.Revert();
 
     /// <summary>
-    /// The lowest log start offset among this log and those of the live replicas. A broker that is down deletes its records when it is
-    /// back.
+    /// Returns the lowest log start offset of the leader and its live replicas. An offline broker deletes its records after it restarts.
     /// </summary>
     public long LowestLogStartOffset(long logStartOffset)
     {
@@ -312,8 +310,8 @@ internal sealed class FollowerProgress(NodeId broker) : ReplicaProgress
     }
 
     /// <summary>
-    /// Returns the offset that the latest fetch must reach to have no backlog. Under constant load a replica never reaches the current log
-    /// end offset, so the one at its previous fetch suffices, unless an outage lies between both fetches.
+    /// Returns the offset that the latest fetch must reach to count as caught up. Under constant load, a replica never reaches the current
+    /// log end offset. The log end offset at its previous fetch therefore suffices, unless an outage separates the two fetches.
     /// </summary>
     public long RenewCatchUpTarget(long leaderEndOffset, long lagMsMax)
     {

@@ -63,7 +63,9 @@ internal class InSyncRules : DivergenceRules
     /// </summary>
     public virtual long? LeaseStartMs(long? sentAfterMs, long arrivedMs) => sentAfterMs;
 
-    /// <summary>Returns the mark that a leader sends to its followers. With null, it behaves as Kafka and 0.11.0 do.</summary>
+    /// <summary>
+    /// Returns the compaction mark that a leader sends to its followers. Null omits the mark, as Kafka and release 0.11.0 do.
+    /// </summary>
     public virtual CompactionMark? ReportedMark(CompactionMark? mark) => mark;
 
     /// <summary>

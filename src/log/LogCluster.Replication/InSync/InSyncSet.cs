@@ -16,7 +16,9 @@ namespace LogCluster.Replication.InSync;
 /// </summary>
 internal sealed record InSyncSet(ImmutableArray<NodeId> Members, int PartitionEpoch, InSyncProposal? Pending = null)
 {
-    /// <summary>The size of the larger of the two sets: a change either adds members or removes some.</summary>
+    /// <summary>
+    /// The size of the committed or the proposed ISR, whichever is larger. A proposal either adds or removes members, never both.
+    /// </summary>
     public int MaximalCount => Math.Max(Members.Length, Pending?.Members.Length ?? 0);
 
     public InSyncSet Propose(InSyncProposal proposal)
@@ -79,7 +81,7 @@ public readonly record struct InSyncMember(NodeId Broker, long BrokerEpoch)
     public const long UnknownEpoch = -1;
 }
 
-/// <summary>The controller's response to a proposal; with an error the other values mean nothing.</summary>
+/// <summary>The controller's response to an ISR proposal. If it contains an error, the other values are undefined.</summary>
 /// <param name="PartitionEpoch">The new partition epoch, or the proposal's partition epoch if the ISR did not change.</param>
 public sealed record AlterPartitionResult(
     ErrorCode Error,

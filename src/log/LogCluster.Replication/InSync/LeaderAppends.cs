@@ -21,7 +21,7 @@ public sealed class LeaderAppends
 
     internal LeaderAppends(Partition partition, ReplicationContext context) => (_partition, _context) = (partition, context);
 
-    /// <summary>False while this node leads and the ISR is too small for acks=all.</summary>
+    /// <summary>Whether the ISR is large enough for acks=all. Always true if this node is not the leader.</summary>
     public bool HasEnoughInSync => _partition.Leader is not { } leader || HasEnoughReplicas(leader, leader.InSync.Members.Length);
 
     private bool HasEnoughReplicas(InSyncLeader leader, int inSyncCount) =>
@@ -245,8 +245,8 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Builds the result for a batch that was rejected. As in Kafka, the response has the log start offset when the records are at fault,
-    /// and not when their encoding or the log is.
+    /// Builds the result for a rejected batch. As in Kafka, it includes the log start offset for invalid records, but not for encoding or
+    /// log errors.
     /// </summary>
     private ProduceResult Refuse(ErrorCode error, string? message = null)
     {
@@ -272,7 +272,7 @@ public sealed class LeaderAppends
     public bool IsCommitted(ProduceResult appended) =>
         _partition.HighWatermark.Current > appended.LastOffset && _partition.Leader?.Epoch == appended.LeaderEpoch;
 
-    /// <summary>True when a response with these acks may be sent at once.</summary>
+    /// <summary>Returns whether an append already satisfies <c>acks</c>, so that the response can be sent immediately.</summary>
     public bool MayAcknowledge(ProduceResult appended, short acks) =>
         acks switch
         {
@@ -323,7 +323,7 @@ public sealed class LeaderAppends
     }
 
     /// <summary>
-    /// Appends batches of a backup, which have their offsets and this epoch already. Errors: NOT_LEADER_OR_FOLLOWER, and
+    /// Appends batches restored from a backup, whose offsets and leader epoch are already assigned. Errors: NOT_LEADER_OR_FOLLOWER, and
     /// OFFSET_OUT_OF_RANGE below the log end offset. Throws <see cref="IOException"/>.
     /// </summary>
     public ErrorCode AppendRestored(Memory<byte> batches, LeaderEpoch epoch) =>
@@ -333,8 +333,8 @@ public sealed class LeaderAppends
     public bool CanAppendAs(LeaderEpoch epoch) => _partition.CanAppend && _partition.Leader?.Epoch == epoch;
 
     /// <summary>
-    /// Appends a batch of a state machine on this node and returns the offset of its first record; null when this node does not lead this
-    /// epoch. Throws <see cref="IOException"/> when the disk fails or the ISR is too small, and then nothing was appended.
+    /// Appends a local state machine's batch, and returns its base offset; null if this node is not the leader of this epoch. Throws
+    /// <see cref="IOException"/>, and appends nothing, if the disk fails or the ISR is too small.
     /// </summary>
     public long? AppendAsCoordinator(Memory<byte> batch, LeaderEpoch epoch)
     {

@@ -26,6 +26,7 @@ public sealed class Partition
     private volatile bool _isOffline;
     private int _isChangeSignalled;
 
+    /// <summary>Creates the local replica of a partition on an open log.</summary>
     /// <param name="highWatermark">
     /// The checkpointed high watermark, which truncation or deletion may since have put outside the log.
     /// </param>
@@ -89,7 +90,7 @@ public sealed class Partition
     /// <summary>True if this replica's log directory has failed; see <see cref="TakeOffline"/>.</summary>
     public bool IsOffline => _isOffline;
 
-    /// <summary>True when another replica has all committed records, as far as the metadata here says.</summary>
+    /// <summary>Whether another replica is in the ISR, and so has all committed records, according to the local metadata.</summary>
     public bool HasOtherInSync => Leadership.InSyncReplicas.Any(replica => replica != _context.Self);
 
     /// <summary>
@@ -136,8 +137,8 @@ public sealed class Partition
     public long RemovableEndOffset => _settings.IsBackedUp ? Math.Min(HighWatermark.Current, Backup.CopiedOffset) : HighWatermark.Current;
 
     /// <summary>
-    /// Returns the offset from which compaction must retain tombstones and transaction markers, so that running copies can complete. A
-    /// follower that is offline or out of disk space retains nothing (decision 0040).
+    /// Returns the offset from which compaction must retain tombstones and transaction markers, so that followers can finish copying the
+    /// log. Followers that are offline or out of disk space are ignored (decision 0040).
     /// </summary>
     public long FindRetainedFromOffset()
     {
@@ -262,8 +263,8 @@ public sealed class Partition
     }
 
     /// <summary>
-    /// False while <c>flush.policy=group</c> has batches left to flush. A follower must not fetch meanwhile, because a fetch acknowledges
-    /// all records below its offset.
+    /// Whether all appended batches satisfy the flush policy; false while <c>flush.policy=group</c> has batches left to flush. A follower
+    /// must not fetch meanwhile, because a fetch acknowledges all records below its offset.
     /// </summary>
     public bool IsSynced => Log.Journal.AcknowledgeableOffset >= Log.LogEndOffset;
 
@@ -413,7 +414,7 @@ public sealed class Partition
         }
     }
 
-    /// <summary>How many records a follower lacks. Null while this node does not lead, and before the follower's first fetch.</summary>
+    /// <summary>Returns a follower's lag in records. Null if this node is not the leader, or the follower has not fetched yet.</summary>
     public long? LagOf(NodeId follower)
     {
         lock (_lock)
@@ -497,7 +498,9 @@ public sealed class Partition
         SignalChange();
     }
 
-    /// <summary>Ends all waits and rejects all requests. The log stays open: its owner closes it.</summary>
+    /// <summary>
+    /// Closes the partition: interrupts pending waits, and rejects further requests. The log stays open until its owner closes it.
+    /// </summary>
     public void Close()
     {
         lock (_lock)

@@ -41,7 +41,7 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     /// <summary>Discards the leader state until the next <see cref="StartEpoch"/>.</summary>
     public void EndEpoch() => _leader = null;
 
-    /// <summary>Begins the epoch of this metadata, in the role that the metadata gives.</summary>
+    /// <summary>Starts the leader epoch in this metadata, with the role that the metadata assigns to this replica.</summary>
     public void StartEpoch(PartitionLeadership leadership, long logEndOffset, long monotonicMs)
     {
         _leadership = leadership;
@@ -62,8 +62,8 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     public void Retire() => (_isRetired, _leader) = (true, null);
 
     /// <summary>
-    /// Advances the high watermark to what the in-sync replicas have. The leader calls it when its log, a replica's progress or the ISR
-    /// changed.
+    /// Advances the high watermark to the offset that all in-sync replicas have reached. The leader calls it when its log, a replica's
+    /// progress or the ISR changed.
     /// </summary>
     /// <param name="acknowledgeableOffset">
     /// The leader's own contribution to the high watermark; see <see cref="JournalLink.AcknowledgeableOffset"/>.
@@ -155,8 +155,8 @@ internal sealed class PartitionCore(ReplicaParameters parameters, PartitionLeade
     }
 
     /// <summary>
-    /// Returns where an empty log must start to take these batches. After its records were deleted, the leader's log may start in the
-    /// middle of a batch. An empty log then starts with that whole batch.
+    /// Returns the offset at which an empty log must restart to accept these batches; null if no restart is required. After record
+    /// deletion, the leader's log may start within a batch, and the follower must store that whole batch.
     /// </summary>
     private static long? FirstOffsetAround(ReadOnlySpan<byte> batches, in LogState log)
     {

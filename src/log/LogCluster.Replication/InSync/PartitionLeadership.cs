@@ -3,7 +3,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Replication.InSync;
 
-/// <summary>The replicas of a partition and its leader, as the metadata says. Immutable; replaced as a whole.</summary>
+/// <summary>A partition's leader, replicas and ISR, according to the cluster metadata. Immutable; replaced as a whole.</summary>
 /// <param name="Leader"><see cref="NodeId.None"/> while the partition has no leader.</param>
 /// <param name="PartitionEpoch">Counts every change of the partition in the metadata, including those that keep the leader epoch.</param>
 /// <param name="Replicas">All replicas, including those being added or removed (KIP-455).</param>
@@ -20,7 +20,9 @@ public sealed record PartitionLeadership(
 
     public ImmutableArray<NodeId> RemovingReplicas { get; init; } = [];
 
-    /// <summary>1 from an unclean election until the leader reports its recovery to the controller (KIP-704).</summary>
+    /// <summary>
+    /// The leader recovery state (KIP-704). It is 1 from an unclean election until the leader reports its recovery to the controller.
+    /// </summary>
     public sbyte LeaderRecoveryState { get; init; }
 
     public bool IsRecovering => LeaderRecoveryState == 1;

@@ -256,13 +256,12 @@ public sealed class PartitionReads
     public long StalledHighWatermark =>
         _context.Rules.IsStalled(_partition.Producing.HasEnoughInSync) ? _partition.HighWatermark.Current : -1;
 
-    /// <summary>Where an epoch ended in this log (KIP-101); both parts -1 for an epoch that the log does not know.</summary>
+    /// <summary>
+    /// Returns the end offset of a leader epoch in this log (KIP-101). Both offset and epoch are -1 if the epoch is unknown.
+    /// </summary>
     public OffsetAndEpoch EndOfEpoch(LeaderEpoch epoch) => Log.LeaderEpochs.EndOffsetFor(epoch, Log.LogEndOffset);
 
-    /// <summary>
-    /// Checks that this node leads, and that the client knows the current epoch (KIP-320). A request without an epoch is not checked for
-    /// it.
-    /// </summary>
+    /// <summary>Checks that this node is the leader, and that the request's leader epoch, if present, is current (KIP-320).</summary>
     public ErrorCode CheckLeader(LeaderEpoch currentEpoch) => Check(currentEpoch, alsoFollower: false);
 
     /// <summary>Checks the epoch of a request as <see cref="CheckLeader"/> does, but may accept a follower as well.</summary>
@@ -318,7 +317,7 @@ public readonly record struct PartitionRead(
     /// <inheritdoc cref="ReadResult.Loading"/>
     public OffsetMonitor? Loading { get; init; }
 
-    /// <summary>True if a batch of this read with read_committed belongs to an aborted transaction.</summary>
+    /// <summary>Returns whether a batch in this read_committed result belongs to an aborted transaction.</summary>
     public bool IsAborted(RecordBatchHeader batch) =>
         batch.IsTransactional
         && AbortedTransactions?.Any(one =>

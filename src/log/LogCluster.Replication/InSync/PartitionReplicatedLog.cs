@@ -7,8 +7,8 @@ using LogCluster.Storage.Checkpoints;
 namespace LogCluster.Replication.InSync;
 
 /// <summary>
-/// A partition as the log of a state machine, for one leader epoch: the coordinator appends to it and waits for its in-sync replicas. A
-/// later epoch needs a new object. Thread-safe.
+/// Exposes a partition as a state machine's log for one leader epoch, so that a coordinator can append and await replication. A later epoch
+/// needs a new object. Thread-safe.
 /// </summary>
 public sealed class PartitionReplicatedLog(Partition partition, LeaderEpoch epoch) : IReplicatedLog
 {

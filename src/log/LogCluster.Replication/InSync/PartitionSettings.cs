@@ -14,7 +14,9 @@ public sealed record PartitionSettings(LogConfig Log, BatchValidationOptions Val
     /// <summary>The partitions that <c>follower.replication.throttled.replicas</c> throttles on this node.</summary>
     public ThrottledPartitions ThrottledAsFollower { get; init; } = ThrottledPartitions.None;
 
-    /// <summary>A further check of each batch before its append. Null on ordinary topics, which take every valid batch.</summary>
+    /// <summary>
+    /// An additional check for each batch before it is appended. Null for ordinary topics, which accept every valid batch.
+    /// </summary>
     public IRecordRule? Rule { get; init; }
 
     /// <summary>Whether the log is backed up, so that records are retained until they are uploaded; see <see cref="BackupHold"/>.</summary>
@@ -54,7 +56,7 @@ public interface IRecordRule
     RecordError? Check(in RecordBatchView batch, BatchWriter writer, out byte[]? signed);
 }
 
-/// <summary>A condition that the caller of one append adds to the rule of the topic.</summary>
+/// <summary>A caller-supplied check for one append, applied in addition to the topic's record rule.</summary>
 public interface IBatchCondition
 {
     /// <summary>

@@ -19,7 +19,7 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     /// <summary>When the follower last had all committed records, on the wall clock; null until it is known or estimated.</summary>
     private long? _caughtUpMs;
 
-    /// <summary>The mark that this process assumed for a leader that reports none.</summary>
+    /// <summary>The compaction mark that this process assumed because the leader reports no mark.</summary>
     private CompactionMark? _assumed;
 
     /// <summary>True if the log started empty under a leader that reports no compaction mark, and has not yet caught up.</summary>
@@ -46,8 +46,8 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     }
 
     /// <summary>
-    /// Returns whether a truncation removes records for which compaction may have removed older ones. The leader still serves those older
-    /// records. Only an unclean election truncates that far.
+    /// Returns whether a truncation removes records whose older versions compaction may already have deleted. The leader still serves those
+    /// older records. Only an unclean election truncates that far.
     /// </summary>
     public bool UndoesCompaction(long truncationOffset) =>
         !log.Config.IsTiered

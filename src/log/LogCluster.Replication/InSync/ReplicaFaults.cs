@@ -4,7 +4,7 @@ using LogCluster.Storage.Disk;
 
 namespace LogCluster.Replication.InSync;
 
-/// <summary>The known faults of a replica: damaged files, a failed log, a full disk. It reports each to the node. Thread-safe.</summary>
+/// <summary>Tracks a replica's corrupt files, log failure and full disk, and reports each fault to the node. Thread-safe.</summary>
 public sealed class ReplicaFaults
 {
     private readonly Partition _partition;
@@ -28,7 +28,7 @@ public sealed class ReplicaFaults
     /// <summary>Whether the log may have missed a tombstone or marker, so that a new copy must replace it (decision 0040).</summary>
     public bool RequiresRefetch => Log.Marks.RequiresRefetch;
 
-    /// <summary>The first damage that was found and not repaired yet; null if there is none. Retention may remove it, too.</summary>
+    /// <summary>The first detected corruption that has been neither repaired nor deleted by retention; null if there is none.</summary>
     public LogDamage? Damage => _damage.IsEmpty ? null : _damage.Find(damage => damage.Offset >= Log.LogStartOffset);
 
     /// <summary>

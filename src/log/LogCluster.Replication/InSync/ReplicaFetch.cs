@@ -54,7 +54,7 @@ public readonly record struct FetchedPartition(
     /// <inheritdoc cref="PartitionRead.Mark"/>
     public CompactionMark? Mark { get; init; }
 
-    /// <summary>The follower sent its request at or after this wall clock time, in milliseconds since 1970.</summary>
+    /// <summary>The earliest wall clock time at which the follower can have sent its request, in milliseconds since 1970.</summary>
     public long RequestedAtMs { get; init; }
 }
 

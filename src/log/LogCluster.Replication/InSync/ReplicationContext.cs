@@ -70,7 +70,7 @@ public interface IReplicaBrokers
     bool IsInDoubt => false;
 
     /// <summary>
-    /// The epoch of a broker whose replicas may join an ISR; null for a broker that is not registered, fenced, or shutting down (KIP-841).
+    /// Returns the epoch of a broker whose replicas may join an ISR. Null if the broker is unregistered, fenced or shutting down (KIP-841).
     /// </summary>
     long? EligibleEpochOf(NodeId broker);
 }

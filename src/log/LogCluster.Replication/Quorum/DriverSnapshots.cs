@@ -61,13 +61,13 @@ internal sealed class DriverSnapshots(RaftDriver raft, PartitionLog log, Snapsho
         });
 }
 
-/// <summary>Reconciles the log with its snapshots at start, after any kind of stop.</summary>
+/// <summary>Reconciles the log with its snapshots at startup, after either a clean shutdown or a crash.</summary>
 internal static class SnapshotStart
 {
     /// <summary>
-    /// Returns the snapshot that the log starts after; offset 0 and no epoch for a complete log. If the log ends before the newest
-    /// snapshot, or lacks its last epoch, the node stopped while the snapshot replaced the log; that is finished now. Throws
-    /// <see cref="InvalidDataException"/> when records are missing that no snapshot covers.
+    /// Reconciles the log with its snapshots, and returns the snapshot after which it starts; offset 0 and no epoch for a complete log.
+    /// Completes an interrupted snapshot installation if the log ends before the newest snapshot, or lacks its last epoch. Throws
+    /// <see cref="InvalidDataException"/> if records are missing that no snapshot covers.
     /// </summary>
     public static OffsetAndEpoch Reconcile(PartitionLog log, SnapshotStore snapshots, long wallClockMs)
     {
@@ -111,7 +111,10 @@ public sealed record SnapshotOptions
     /// <summary>The size of one FetchSnapshot response.</summary>
     public int FetchBytesMax { get; init; } = 1 << 20;
 
-    /// <summary>True when the oldest snapshot must be deleted, with the log up to the next one. The only snapshot is always kept.</summary>
+    /// <summary>
+    /// Returns whether retention requires deleting the oldest snapshot, and the log up to the next snapshot. The last snapshot is always
+    /// retained.
+    /// </summary>
     public bool MustDeleteOldest(IReadOnlyList<SnapshotInfo> snapshots, long logBytes, long wallClockMs)
     {
         if (snapshots.Count < 2)

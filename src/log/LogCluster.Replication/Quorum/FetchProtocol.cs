@@ -80,7 +80,7 @@ internal sealed class FetchProtocol(QuorumState state)
             leader.CheckQuorumDeadlineMs = Math.Max(leader.CheckQuorumDeadlineMs, majorityContactMs + state.Options.CheckQuorumTimeoutMs);
     }
 
-    /// <summary>Advances the high watermark to what a majority of the voters has.</summary>
+    /// <summary>Advances the high watermark to the offset that a majority of the voters has replicated.</summary>
     public void Commit(LeaderRole leader)
     {
         var voters = state.Voters;

@@ -13,6 +13,7 @@ public sealed class LogOutline
 {
     private readonly List<EpochStart> _epochs = [];
 
+    /// <summary>Creates the in-memory summary of an existing log.</summary>
     /// <param name="start">The end of the snapshot that the log starts after; offset 0 and no epoch for a complete log.</param>
     /// <param name="flushedEnd">
     /// Where the log ended when it was last flushed, if that is known. A log that ends earlier has lost records.
@@ -44,7 +45,7 @@ public sealed class LogOutline
     /// <summary>The end of the log and the epoch of its last record, which elections compare.</summary>
     public OffsetAndEpoch End => new(EndOffset, LastEpoch);
 
-    /// <summary>Where the log ended before it lost records; null once it is whole again.</summary>
+    /// <summary>The log end offset and epoch before this log lost records; null once no records are missing.</summary>
     public OffsetAndEpoch? LostEnd { get; private set; }
 
     /// <summary>

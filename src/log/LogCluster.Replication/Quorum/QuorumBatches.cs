@@ -34,7 +34,7 @@ public static class QuorumBatches
         return batches;
     }
 
-    /// <summary>The bytes of the batch for the log, with its epoch repaired if a disk had changed it.</summary>
+    /// <summary>Returns the batch bytes to append, with the leader epoch corrected if disk corruption changed it.</summary>
     public static ReadOnlyMemory<byte> BytesOf(RaftBatch batch)
     {
         if (RecordBatchView.TryRead(batch.Bytes.Span, out var view) != BatchReadStatus.Complete || view.Header.LeaderEpoch == batch.Epoch)

@@ -79,10 +79,10 @@ internal sealed class QuorumState(
 
     public long NextRequestId() => ++_lastRequestId;
 
-    /// <summary>Draws the time of the next election, between one and two election timeouts from now.</summary>
+    /// <summary>Returns a random time for the next election, between one and two election timeouts from now.</summary>
     public long ElectionDeadline(long monotonicMs) => monotonicMs + Options.ElectionTimeoutMs + random.Next(Options.ElectionTimeoutMs + 1);
 
-    /// <summary>A random pause after a lost election, so that the candidates do not collide again.</summary>
+    /// <summary>Returns the end of a random backoff after a lost election, so that candidates do not collide again.</summary>
     public long BackoffDeadline(long monotonicMs) => monotonicMs + 1 + random.Next(Options.ElectionBackoffMaxMs);
 
     public int NextRandom(int below) => random.Next(below);

@@ -49,6 +49,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     private volatile bool _isStopped;
     private volatile Exception? _failure;
 
+    /// <summary>Creates the driver for one replica of a quorum. Call <c>Start</c> to join the quorum.</summary>
     /// <param name="self">This replica, with the id of its log directory.</param>
     /// <param name="initialVoters">The voters until the log or a snapshot has a set: the configured ones, or this node alone.</param>
     public RaftDriver(
@@ -93,7 +94,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// <summary>True once this replica has left the quorum.</summary>
     public bool IsStopped => _isStopped;
 
-    /// <summary>True while records are missing that this replica once had.</summary>
+    /// <summary>Whether this replica has lost previously stored records, and has not yet refetched them.</summary>
     public bool HasLostRecords
     {
         get
@@ -136,7 +137,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
     /// <summary>Signals each change of leader, role or epoch.</summary>
     public AsyncSignal LeadershipChanges { get; }
 
-    /// <summary>Fails when the disk failed and this replica left the quorum; never completes otherwise.</summary>
+    /// <summary>A task that faults when a disk failure makes this replica leave the quorum. It never completes otherwise.</summary>
     public Task Failed => _failed.Task;
 
     internal long MonotonicMs => (long)_time.GetElapsedTime(_startedAt).TotalMilliseconds;
@@ -288,7 +289,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         return read.Slice;
     }
 
-    /// <summary>Runs a step of the node, with all its outputs. After a failure this replica leaves the quorum.</summary>
+    /// <summary>
+    /// Runs one step of the Raft state machine, and executes all resulting outputs. After a failure this replica leaves the quorum.
+    /// </summary>
     internal void Run(Action<RaftNode> step)
     {
         try
@@ -494,7 +497,9 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
 
     private VoterSet? VotersOf(OffsetAndEpoch start) => start.Offset == 0 ? null : _snapshots.Find(start)?.Voters;
 
-    /// <summary>The epoch of the last record below an offset, and the voters there; null when the log no longer has it.</summary>
+    /// <summary>
+    /// Returns the epoch and voter set as of the last record below an offset; null if the log no longer contains that record.
+    /// </summary>
     internal (LeaderEpoch Epoch, VoterSet? Voters)? DescribeEnd(long endOffset)
     {
         lock (_sync)
@@ -511,7 +516,7 @@ public sealed class RaftDriver : IReplicatedLog, IDisposable
         _failed.TrySetException(reason);
     }
 
-    /// <summary>Resigns if this replica leads, so that another takes over before this one stops.</summary>
+    /// <summary>Resigns if this replica is the leader, so that another voter can take over before shutdown.</summary>
     public void Resign() => Run(node => node.Resign(MonotonicMs));
 
     /// <summary>Leaves the quorum. After this the replica writes nothing and sends nothing.</summary>

@@ -70,8 +70,8 @@ public sealed record RaftFetchRequest(
 ) : RaftRequest(From, To, RequestId, Epoch);
 
 /// <summary>
-/// The leader's response: batches, or where the logs diverge, or a snapshot to fetch first. The driver adds the batches from
-/// <see cref="ReadFrom"/> on when it sends the response.
+/// The leader's response to a fetch, which contains batches, a diverging epoch, or the id of a snapshot to fetch first. The driver adds the
+/// batches from <see cref="ReadFrom"/> on when it sends the response.
 /// </summary>
 public sealed record RaftFetchResponse(ReplicaKey From, ReplicaKey To, long RequestId, ErrorCode Error, LeaderEpoch Epoch, NodeId Leader)
     : RaftResponse(From, To, RequestId, Error, Epoch, Leader)
@@ -100,8 +100,8 @@ public sealed record RaftBatch(
 )
 {
     /// <summary>
-    /// False for a batch without control records. Every epoch begins with a control record, so such a batch has the epoch of the batch
-    /// before.
+    /// Whether this batch can start a leader epoch. Every epoch starts with a control record, so other batches have the previous batch's
+    /// epoch.
     /// </summary>
     public bool MayBeginEpoch { get; init; } = true;
 }

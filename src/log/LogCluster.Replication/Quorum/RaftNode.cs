@@ -17,6 +17,7 @@ public sealed class RaftNode
     private readonly FetchProtocol _fetches;
     private readonly VoterChanges _changes;
 
+    /// <summary>Creates a replica's Raft state machine from its persisted state.</summary>
     /// <param name="self">This replica.</param>
     /// <param name="election">The last persisted election state.</param>
     /// <param name="log">The log as it is on disk; from now on only outputs of this node change it.</param>
@@ -82,7 +83,7 @@ public sealed class RaftNode
             var role => role.GetType().Name[..^"Role".Length],
         };
 
-    /// <summary>Starts with the state that the replica had when it stopped.</summary>
+    /// <summary>Starts the replica from its persisted state.</summary>
     /// <param name="committedOffset">The end of the newest snapshot: everything below it is committed.</param>
     public void Start(long monotonicMs, long committedOffset = 0)
     {
@@ -137,7 +138,7 @@ public sealed class RaftNode
         Proceed(monotonicMs);
     }
 
-    /// <summary>Acts on deadlines that have passed.</summary>
+    /// <summary>Processes the timeouts that have expired.</summary>
     public void Tick(long monotonicMs)
     {
         if (monotonicMs >= _state.Role.DeadlineMs)
@@ -243,7 +244,7 @@ public sealed class RaftNode
             _elections.Resign(leader, monotonicMs);
     }
 
-    /// <summary>True while this node still needs the snapshot. To be checked before the snapshot replaces the log.</summary>
+    /// <summary>Returns whether this node still requires the snapshot. Call it before replacing the log with the snapshot.</summary>
     public bool IsInstalling(OffsetAndEpoch snapshot) => _state.Role is FollowerRole follower && follower.InstallingSnapshot == snapshot;
 
     /// <summary>
@@ -336,7 +337,9 @@ public sealed class RaftNode
     /// <inheritdoc cref="VoterChanges.TryUpgrade"/>
     public ErrorCode TryUpgradeVoters(Voter self, bool isDryRun = false) => _changes.TryUpgrade(self, isDryRun);
 
-    /// <summary>The replicas that fetch from this leader; times are those of the monotonic clock. Empty when it does not lead.</summary>
+    /// <summary>
+    /// Returns the progress of the replicas that fetch from this leader, with monotonic times. Empty if this node is not the leader.
+    /// </summary>
     public IReadOnlyList<(ReplicaKey Replica, long EndOffset, long LastFetchMs, long LastCaughtUpMs)> Replicas() =>
         _state.Role is LeaderRole leader
             ?

@@ -3,7 +3,9 @@ namespace LogCluster.Replication.Quorum;
 /// <summary>The timers of a quorum, in milliseconds; Kafka's <c>controller.quorum.*</c> keys.</summary>
 public sealed record RaftOptions
 {
-    /// <summary><c>controller.quorum.election.timeout.ms</c>: a voter without a leader campaigns after once to twice this time.</summary>
+    /// <summary>
+    /// <c>controller.quorum.election.timeout.ms</c>: a voter without a leader campaigns after one to two times this timeout.
+    /// </summary>
     public int ElectionTimeoutMs { get; init; } = 1_000;
 
     /// <summary>
@@ -18,17 +20,19 @@ public sealed record RaftOptions
     public int RequestTimeoutMs { get; init; } = 2_000;
 
     /// <summary>
-    /// A follower that cannot connect to its leader campaigns after one to two times this delay. It can be much shorter than the fetch
-    /// timeout, because a dead process closes its connections and a slow one does not.
+    /// The minimum delay before a follower that cannot connect to its leader campaigns; the actual delay is up to twice as long. It can be
+    /// much shorter than the fetch timeout, because a dead process closes its connections and a slow one does not.
     /// </summary>
     public int UnreachableGraceMs { get; init; } = 200;
 
     /// <summary>The pause before a failed fetch is retried.</summary>
     public int RetryBackoffMs { get; init; } = 50;
 
-    /// <summary>A leader without contact to a majority resigns after this time: the majority may have another leader by now.</summary>
+    /// <summary>
+    /// The time after which a leader that cannot reach a majority resigns, because that majority may have elected another leader.
+    /// </summary>
     public int CheckQuorumTimeoutMs => FetchTimeoutMs + (FetchTimeoutMs / 2);
 
-    /// <summary>An observer that has not fetched for so long is forgotten.</summary>
+    /// <summary>The time without a fetch after which the leader stops tracking an observer.</summary>
     public int ObserverExpiryMs { get; init; } = 300_000;
 }

@@ -21,8 +21,8 @@ public abstract record RaftOutput
     public sealed record AppendBatches(IReadOnlyList<RaftBatch> Batches) : RaftOutput;
 
     /// <summary>
-    /// Append the first record of the leader's epoch, with the leader, the voters and those that voted for it. In a new log the batch has
-    /// two more records: the kraft.version and the first voter set.
+    /// Appends the first record of a leader epoch, which lists the leader, the voters and the granted votes. In a new log, the batch also
+    /// contains the kraft.version and the initial voter set.
     /// </summary>
     public sealed record AppendLeaderChange(
         LeaderEpoch Epoch,

@@ -54,7 +54,7 @@ internal sealed class FetchLoop(long nextFetchMs)
     /// <summary>The id of the in-flight fetch; null between fetches.</summary>
     public long? RequestId { get; private set; }
 
-    /// <summary>When the next fetch is due, or the open one times out.</summary>
+    /// <summary>The time at which the next fetch is due, or the in-flight fetch times out.</summary>
     public long DeadlineMs { get; private set; } = nextFetchMs;
 
     public void OnSent(long requestId, long timeoutAtMs) => (RequestId, DeadlineMs) = (requestId, timeoutAtMs);
@@ -121,7 +121,7 @@ internal sealed class LeaderRole(long epochStartOffset, long monotonicMs) : Role
     public ReplicaProgress? Find(ReplicaKey replica) => _replicas.GetValueOrDefault(replica);
 
     /// <summary>
-    /// Finds the progress of a voter. If the voter set has no directory id of the voter, the replica of that node that fetched last.
+    /// Finds a voter's replication progress. If the voter has no directory id, uses the replica on that node that fetched most recently.
     /// </summary>
     public ReplicaProgress? FindVoter(ReplicaKey voter) =>
         voter.DirectoryId.IsZero

@@ -7,9 +7,9 @@ namespace LogCluster.Replication.Quorum;
 internal sealed class SnapshotDownload(SnapshotStore store, IRaftTransport transport, int bytesMax)
 {
     /// <summary>
-    /// Returns the complete part file, flushed and verified; null when <paramref name="isNeeded"/>, which is called after every chunk,
-    /// returned false. The caller adopts or disposes the part. Throws <see cref="IOException"/> or <see cref="InvalidDataException"/> when
-    /// the leader or the disk fails.
+    /// Downloads the snapshot, and returns its flushed and verified part file, which the caller adopts or disposes. Returns null if
+    /// <paramref name="isNeeded"/>, called after each chunk, returns false. Throws <see cref="IOException"/> or
+    /// <see cref="InvalidDataException"/> if the leader or the disk fails.
     /// </summary>
     public async Task<(SnapshotPart Part, SnapshotInfo Info)?> RunAsync(
         NodeId leader,

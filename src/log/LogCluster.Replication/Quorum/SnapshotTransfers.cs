@@ -57,7 +57,7 @@ public sealed class SnapshotTransfers
         return answer;
     }
 
-    /// <summary>Fetches the snapshot and replaces the log with it, unless this replica does not need it any more by then.</summary>
+    /// <summary>Downloads a snapshot, and replaces the log with it if this replica still requires the snapshot.</summary>
     private async Task InstallAsync(RaftOutput.InstallSnapshot install, LeaderEpoch epoch, int number)
     {
         // Leaves the lock that the caller holds.

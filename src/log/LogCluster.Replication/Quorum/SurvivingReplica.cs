@@ -86,8 +86,8 @@ public sealed class SurvivingReplica
     }
 
     /// <summary>
-    /// Makes this replica the only voter, and replaces its log by a snapshot of these records. So no replica ever reads the former voters
-    /// again. Atomic, and durable on return.
+    /// Makes this replica the only voter, and replaces its log with a snapshot of these records, so that no replica reads the former
+    /// voters. Atomic, and durable on return.
     /// </summary>
     public void StartAgain(Voter self, SnapshotStore snapshots, IEnumerable<byte[]> state, long wallClockMs)
     {

@@ -9,7 +9,7 @@ namespace LogCluster.Replication.Quorum;
 /// </summary>
 internal sealed class VoterChanges(QuorumState state)
 {
-    /// <summary>A replica may become a voter only if it has fetched, and caught up, within this time.</summary>
+    /// <summary>The time within which a replica must have fetched and caught up to become a voter.</summary>
     private int ActiveMs => state.Options.FetchTimeoutMs;
 
     /// <summary>

@@ -15,8 +15,8 @@ public interface ILogSnapshots
     SnapshotReader? OpenNewest();
 
     /// <summary>
-    /// Begins a snapshot of the state at <paramref name="endOffset"/>, which must be committed. Null when there is a snapshot of that
-    /// offset or a later one. The caller completes or disposes it.
+    /// Starts a snapshot of the committed state at <paramref name="endOffset"/>. Returns null if a snapshot already exists at or after that
+    /// offset. The caller completes or disposes the writer.
     /// </summary>
     /// <param name="lastLogTimestampMs">The timestamp of the last batch that the snapshot covers.</param>
     SnapshotWriter? TryCreate(long endOffset, long lastLogTimestampMs);

@@ -32,6 +32,8 @@ public interface IQuorumRecordFormat
     /// <summary>Appends the SnapshotFooterRecord that ends a snapshot.</summary>
     void AppendSnapshotFooter(RecordBatchBuilder batch, long wallClockMs);
 
-    /// <summary>The timestamp in a SnapshotHeaderRecord; throws <see cref="InvalidDataException"/> for other bytes.</summary>
+    /// <summary>
+    /// Reads the timestamp from a SnapshotHeaderRecord. Throws <see cref="InvalidDataException"/> if the record is malformed.
+    /// </summary>
     long ReadSnapshotHeader(ReadOnlySpan<byte> value);
 }

@@ -101,8 +101,8 @@ public sealed class SnapshotStore
         });
 
     /// <summary>
-    /// Writes a file of the same format under another name, such as the first records of a cluster. The name appears once the file is
-    /// complete.
+    /// Creates a snapshot-format file with a custom name, for example for a cluster's bootstrap records. The file gets that name only once
+    /// it is complete.
     /// </summary>
     public static SnapshotWriter CreateNamed(IDisk disk, string directory, string name, IQuorumRecordFormat format)
     {
@@ -123,7 +123,9 @@ public sealed class SnapshotStore
     internal SnapshotPart CreatePart(OffsetAndEpoch id) =>
         new(_disk, Path.Combine(_directory, SnapshotName.OfPart(id, Interlocked.Increment(ref _parts))), id);
 
-    /// <summary>Reads a complete part file; throws <see cref="InvalidDataException"/> when it is no complete snapshot.</summary>
+    /// <summary>
+    /// Verifies a part file by reading it to the end. Throws <see cref="InvalidDataException"/> if the snapshot is incomplete.
+    /// </summary>
     internal SnapshotInfo Verify(SnapshotPart part) => Read(part.Path, part.Id, toItsEnd: true);
 
     /// <summary>Gives a complete part file its final name, durably.</summary>
@@ -148,7 +150,7 @@ public sealed class SnapshotStore
         return read == bytes.Length ? bytes : bytes[..read];
     }
 
-    /// <summary>Deletes the snapshots of lower offsets. The newest is never among them.</summary>
+    /// <summary>Deletes the snapshots below an offset, but never the newest snapshot.</summary>
     internal void DeleteBelow(long offset)
     {
         SnapshotInfo[] gone;

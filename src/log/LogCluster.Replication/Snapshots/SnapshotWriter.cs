@@ -58,7 +58,7 @@ public sealed class SnapshotWriter : IDisposable
         _batch.Append(_timestampMs, default, value);
     }
 
-    /// <summary>Ends the snapshot, which is complete and durable on return.</summary>
+    /// <summary>Finishes writing the snapshot, which is durable on return.</summary>
     public void Complete()
     {
         if (!_batch.IsEmpty)

@@ -26,7 +26,7 @@ public sealed class VoterHistory(VoterSet configured, VoterSet? ofSnapshot = nul
     /// <summary>The set in effect for a log that ends at <paramref name="endOffset"/>.</summary>
     public VoterSet At(long endOffset) => RecordedAt(endOffset) ?? configured;
 
-    /// <summary>The set that a snapshot of this offset must contain; null under kraft.version 0.</summary>
+    /// <summary>Returns the voter set that a snapshot at this offset must contain; null under kraft.version 0.</summary>
     public VoterSet? RecordedAt(long endOffset)
     {
         var index = _sets.FindLastIndex(set => set.Offset < endOffset);

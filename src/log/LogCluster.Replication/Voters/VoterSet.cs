@@ -26,8 +26,8 @@ public sealed class VoterSet : IEquatable<VoterSet>
     public int MajorityCount => (_voters.Count / 2) + 1;
 
     /// <summary>
-    /// The level of <c>kraft.version</c>: 1 when every voter has a directory id, as voters in the log do (KIP-853), and 0 for voters of the
-    /// configuration.
+    /// The <c>kraft.version</c> level: 1 if every voter has a directory id, as in a stored voter set (KIP-853); 0 for statically configured
+    /// voters.
     /// </summary>
     public short KRaftVersion => (short)(Count > 0 && Keys.All(key => !key.DirectoryId.IsZero) ? 1 : 0);
 

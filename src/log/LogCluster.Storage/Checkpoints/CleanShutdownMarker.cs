@@ -10,7 +10,9 @@ public static class CleanShutdownMarker
 {
     public const string FileName = ".kafka_cleanshutdown";
 
-    /// <summary>The value for a broker that may have lost records, and for older markers that contain no broker epoch.</summary>
+    /// <summary>
+    /// The broker epoch placeholder for a broker that may have lost records, and for older markers that contain no epoch.
+    /// </summary>
     public const long NoBrokerEpoch = -1;
 
     /// <summary>

@@ -11,7 +11,9 @@ public sealed record CompactionMark(long EndOffset, long Id)
     /// <summary>The mark of a log from which nothing was removed.</summary>
     public static CompactionMark None { get; } = new(0, 0);
 
-    /// <summary>Converts the fields of a response. Returns null if they are absent, as in responses from Kafka and 0.11.0.</summary>
+    /// <summary>
+    /// Creates a compaction mark from the fields of a response. Returns null if they are absent, as in responses from Kafka and 0.11.0.
+    /// </summary>
     public static CompactionMark? FromWire(long endOffset, long id) => endOffset < 0 ? null : new(endOffset, id);
 
     /// <summary>Returns whether a reader may have a record whose tombstone or marker this log no longer contains.</summary>

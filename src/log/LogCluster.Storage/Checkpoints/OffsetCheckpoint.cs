@@ -4,8 +4,8 @@ using System.Text;
 namespace LogCluster.Storage.Checkpoints;
 
 /// <summary>
-/// A file of a log directory with one offset for each partition: recovery points, log start offsets, high watermarks or cleaned offsets.
-/// Writing replaces the file atomically and durably.
+/// Reads and writes a checkpoint file with one offset per partition: recovery points, log start offsets, high watermarks or cleaned
+/// offsets. Writing replaces the file atomically and durably.
 /// </summary>
 public static class OffsetCheckpoint
 {
@@ -52,7 +52,7 @@ public static class CheckpointText
         return text.ToString();
     }
 
-    /// <summary>The fields of each entry; null when the text is incomplete or damaged.</summary>
+    /// <summary>Parses checkpoint text into the fields of each entry; null if the text is incomplete or corrupt.</summary>
     public static List<string[]>? TryParse(string text, int fieldCount)
     {
         var lines = text.Split('\n', StringSplitOptions.TrimEntries);

@@ -13,6 +13,7 @@ internal sealed class CompactedTransactions
     private readonly HashSet<long> _committing = [];
     private Dictionary<long, AbortedTransaction>? _byMarker;
 
+    /// <summary>Creates the transaction tracker for one pass over a log.</summary>
     /// <param name="aborted">The log's aborted transactions. The list must be complete unless <see cref="IsPartial"/> is set.</param>
     public CompactedTransactions(IEnumerable<AbortedTransaction> aborted) =>
         _expected = new(aborted.OrderBy(transaction => transaction.FirstOffset));

@@ -6,7 +6,7 @@ internal interface ICompactionRule
     /// <summary>The offset from which all records are retained.</summary>
     long EndOffset { get; }
 
-    /// <summary>Whether a record below <see cref="EndOffset"/> remains.</summary>
+    /// <summary>Returns whether compaction retains a record below <see cref="EndOffset"/>.</summary>
     /// <param name="isOver">The delete horizon of its batch has passed.</param>
     bool Keeps(in RecordView record, bool isOver);
 

@@ -71,6 +71,7 @@ internal sealed unsafe class LatestOffsets(KeyHash hash, long bytesMax, long rec
         _capacity = 0;
     }
 
+    /// <summary>A hash table slot, which maps a key's hash to its latest offset.</summary>
     /// <param name="NextOffset">The offset of the record plus one; 0 marks an empty entry.</param>
     [StructLayout(LayoutKind.Sequential, Pack = sizeof(long))]
     private readonly record struct Entry(UInt128 Key, long NextOffset);

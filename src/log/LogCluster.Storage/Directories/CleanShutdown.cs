@@ -23,7 +23,8 @@ internal sealed class CleanShutdown(IDisk disk, string directory, int recoveryTh
     private readonly Lock _unmarking = new();
 
     /// <summary>
-    /// True while the marker exists. An unreadable marker must be deleted too, because the next startup may be able to read it.
+    /// Whether the clean shutdown marker exists. An unreadable marker counts and must be deleted too, because the next startup might read
+    /// it.
     /// </summary>
     private volatile bool _isMarked = disk.FileExists(Path.Combine(directory, CleanShutdownMarker.FileName));
 

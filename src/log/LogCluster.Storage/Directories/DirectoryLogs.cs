@@ -49,7 +49,7 @@ internal sealed class DirectoryLogs
     /// <summary>The metadata log; null until it is opened.</summary>
     public PartitionLog? Metadata { get; set; }
 
-    /// <summary>Current and future logs.</summary>
+    /// <summary>Returns all current and future partition logs in this directory.</summary>
     public List<PartitionLog> OfPartitions()
     {
         lock (Sync)
@@ -66,7 +66,10 @@ internal sealed class DirectoryLogs
 
     public string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
-    /// <summary>Returns a new <see cref="LogOpenOptions.MarkIdBase"/>. Each process counts from a random number. Thread-safe.</summary>
+    /// <summary>
+    /// Reserves a range of compaction mark ids, and returns its <see cref="LogOpenOptions.MarkIdBase"/>. Each process starts at a random
+    /// number. Thread-safe.
+    /// </summary>
     public long ReserveMarkIds() => Interlocked.Add(ref _lastMarkId, uint.MaxValue);
 
     /// <summary>Returns an unused path for a directory of this kind.</summary>

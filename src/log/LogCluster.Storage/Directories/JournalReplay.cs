@@ -190,6 +190,7 @@ internal sealed class JournalReplay(
         return missing;
     }
 
+    /// <summary>The file location and replay status of one journal entry's batches.</summary>
     /// <param name="entry">A journal entry with at least one batch.</param>
     private sealed class Piece(IDiskFile file, JournalEntry entry)
     {

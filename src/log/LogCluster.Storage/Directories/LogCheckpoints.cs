@@ -23,6 +23,7 @@ internal sealed class LogCheckpoints
     private bool _hasCompacted;
     private int _removedCount;
 
+    /// <summary>Reads the checkpoint files of a log directory.</summary>
     /// <param name="logs">Returns the logs that the directory has now.</param>
     /// <param name="unopened">
     /// Returns the partitions whose logs could not be opened. Their entries are preserved for a later startup.

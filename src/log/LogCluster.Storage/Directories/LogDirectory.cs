@@ -48,7 +48,7 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// Opens an existing directory and all logs in it. Throws IOException when another process uses it or the disk fails, and
+    /// Opens an existing log directory and all its logs. Throws IOException when another process uses it or the disk fails, and
     /// InvalidDataException when <c>meta.properties</c> is damaged.
     /// </summary>
     public static LogDirectory Open(IDisk disk, string path, LogDirectoryOptions options, ILogDirectoryObserver? observer = null)
@@ -211,7 +211,7 @@ public sealed class LogDirectory : IDisposable
         }
     }
 
-    /// <summary>Why the log of a partition in this directory could not be opened; null for any other partition.</summary>
+    /// <summary>Returns the error that prevented opening a partition's log in this directory; null if there was none.</summary>
     public Exception? OpenFailureOf(TopicPartition partition)
     {
         lock (_logs.Sync)
@@ -219,7 +219,7 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// Writes the identity of the directory: when it is formatted, and once more if it was formatted before directories had ids.
+    /// Writes the directory's identity. Called during formatting, and to add a directory id to a directory that predates those ids.
     /// </summary>
     public void Format(MetaProperties meta)
     {
@@ -243,7 +243,7 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// Records durably that this log began empty to replace one in the absent directory. Throws <see cref="IOException"/>.
+    /// Durably marks a log as created empty to replace a log in a missing log directory. Throws <see cref="IOException"/>.
     /// </summary>
     public void MarkReplacement(PartitionLog log, Uuid absent)
     {
@@ -280,7 +280,7 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// The Raft log of the cluster's metadata, opened on first use. It is not among <see cref="Logs"/> and in no checkpoint, but closes
+    /// Returns the cluster metadata log, and opens it on first use. It is excluded from <see cref="Logs"/> and the checkpoints, but closes
     /// with the directory.
     /// </summary>
     /// <param name="isOnlyCopy">True if no other node replicates this log; see <see cref="LogOpenOptions.IsOnlyCopy"/>.</param>
@@ -321,8 +321,8 @@ public sealed class LogDirectory : IDisposable
     }
 
     /// <summary>
-    /// Deletes the log that the last <see cref="MarkStray"/> has set aside, once a copy from another replica has replaced it. Older strays
-    /// stay: they may have records that no replica has.
+    /// Deletes the log that the last <see cref="MarkStray"/> preserved, after it was recopied from another replica. Older strays are
+    /// retained, because they may contain the only copy of some records.
     /// </summary>
     public void DeleteLatestStray(TopicPartition partition) => _logs.Removed.DeleteLatestStray(partition);
 
@@ -344,8 +344,8 @@ public sealed class LogDirectory : IDisposable
     public void MaintainJournal() => JournalMaintenance.Run(Journal, _disk, Path);
 
     /// <summary>
-    /// Flushes and closes every log, writes the checkpoints and, last, the marker of a clean shutdown. A failed log, or a failure here,
-    /// leaves no marker.
+    /// Flushes and closes all logs, writes the checkpoints, and finally writes the clean shutdown marker. The marker is omitted if any log
+    /// or step has failed.
     /// </summary>
     public void Close(long brokerEpoch)
     {

@@ -23,7 +23,9 @@ public sealed class LogDirectorySet : IDisposable
     /// <summary>The directory with the metadata log; the node cannot run without it.</summary>
     public LogDirectory Metadata => All[0];
 
-    /// <summary>True if <see cref="Metadata"/> is not among <c>log.dirs</c>. The owner sets it before it uses any log.</summary>
+    /// <summary>
+    /// Whether the <see cref="Metadata"/> directory is separate from <c>log.dirs</c>. The owner sets it before it uses any log.
+    /// </summary>
     public bool KeepsMetadataApart { get; set; }
 
     /// <summary>The opened directories that may hold partitions, including those that are offline by now.</summary>
@@ -36,7 +38,7 @@ public sealed class LogDirectorySet : IDisposable
     /// <summary>True if any directory is offline, so that some logs may be missing from this set.</summary>
     public bool HasOffline => Unopened.Count > 0 || All.Any(directory => directory.IsOffline);
 
-    /// <summary>The broker epoch of the last clean shutdown; null unless every directory has the same one.</summary>
+    /// <summary>The broker epoch of the last clean shutdown; null unless all directories recorded the same epoch.</summary>
     public long? PreviousBrokerEpoch =>
         Unopened.Count == 0 && ForPartitions.Select(directory => directory.PreviousBrokerEpoch).Distinct().ToList() is [var epoch]
             ? epoch
@@ -127,7 +129,7 @@ public sealed class LogDirectorySet : IDisposable
     }
 
     /// <summary>
-    /// Continues the moves that a stop has interrupted. A future log that no longer belongs to a move is deleted; one without a log waits
+    /// Resumes the log moves that a shutdown interrupted, and deletes obsolete future logs. A future log whose source log is missing waits
     /// for <see cref="RecoverFuture"/>.
     /// </summary>
     private void ResumeMoves()
@@ -364,7 +366,7 @@ public sealed class LogDirectorySet : IDisposable
         Each(directory => directory.WriteHighWatermarks(byDirectory[directory]));
     }
 
-    /// <summary>Runs the action in every online directory, also after a failure in one of them.</summary>
+    /// <summary>Runs an action on every online directory, even if it fails on some.</summary>
     private void Each(Action<LogDirectory> action) => Each(Online, action);
 
     private static void Each(IEnumerable<LogDirectory> directories, Action<LogDirectory> action)

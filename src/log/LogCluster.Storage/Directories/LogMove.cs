@@ -26,7 +26,9 @@ public sealed class LogMove
 
     public LogDirectory Target { get; }
 
-    /// <summary>False when the move was cancelled, even if another one to the same directory has begun since.</summary>
+    /// <summary>
+    /// Whether this move is still in progress. It remains false after cancellation, even if a new move to the same directory starts.
+    /// </summary>
     internal bool IsUnderWay => Target.Futures.Find(Log.Partition) == _future;
 
     /// <summary>The offset of the next record to copy.</summary>
@@ -94,7 +96,7 @@ public sealed class LogMove
         return batches.StartsWith(written.Span);
     }
 
-    /// <summary>Truncates the copy where the log was truncated, and deletes from it what was deleted from the log.</summary>
+    /// <summary>Applies the source log's truncations and deletions to the future log.</summary>
     private void Align(long wallClockMs)
     {
         _future.Config = Log.Config with { DeletesByRetention = false, FlushMessages = long.MaxValue, FlushesInGroups = false };

@@ -12,6 +12,7 @@ internal sealed class RemovedLogs(IDisk disk, string logDirectory, Random random
 
     private string PathOf(string name) => Path.Combine(logDirectory, name);
 
+    /// <summary>Durably renames a log's directory to mark it as deleted or stray.</summary>
     /// <param name="delayMs">How long to keep the files of a <see cref="PartitionDirectoryKind.Deleting"/> directory.</param>
     public void Rename(string directory, TopicPartition partition, PartitionDirectoryKind kind, long delayMs)
     {

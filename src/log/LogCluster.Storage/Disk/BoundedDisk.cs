@@ -28,7 +28,7 @@ public sealed class BoundedDisk(IDisk disk, int openFilesMax) : ForwardingDisk(d
     private readonly Lock _sync = new();
     private readonly Queue<BoundedFile> _open = new();
 
-    /// <summary>The files that are not disposed, each under its own path and under that of its directory.</summary>
+    /// <summary>The undisposed files, indexed by both file path and directory path.</summary>
     private readonly Dictionary<string, HashSet<BoundedFile>> _byPath = new(StringComparer.Ordinal);
     private int _openCount;
     private volatile bool _hasWaitedInVain;

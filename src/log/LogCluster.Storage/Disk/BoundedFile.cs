@@ -136,7 +136,7 @@ internal sealed class BoundedFile : IDiskFile
     }
 
     /// <summary>
-    /// Closes the handle of a file that is idle. False when the file is in use, was used since the last call, or has no handle to close.
+    /// Closes the file's handle if it is idle. Returns false if the file is in use, was used since the last call, or has no open handle.
     /// </summary>
     public bool TryCloseIdle()
     {

@@ -93,7 +93,8 @@ public interface IDiskFile : IDisposable
     int Read(long offset, Span<byte> destination);
 
     /// <summary>
-    /// Asks the system to start reading or writing these bytes. Only a hint; it may block while the queue of the device is full.
+    /// Asks the operating system to start read-ahead or write-back for a byte range. Only a hint; it may block while the queue of the
+    /// device is full.
     /// </summary>
     void Advise(DiskAdvice advice, long offset, int lengthBytes);
 

@@ -20,7 +20,10 @@ internal static partial class PosixCalls
     /// <summary>The maximum range per posix_fadvise call. Linux reads at most one device request per call, and ignores the rest.</summary>
     private const int AdviceBytesMax = 256 << 10;
 
-    /// <summary>struct stat has at most 144 bytes on 64-bit Linux, and begins with the device and the inode.</summary>
+    /// <summary>
+    /// The buffer size for <c>struct stat</c>, in 64-bit words. On 64-bit Linux, the struct has at most 144 bytes, and starts with the
+    /// device and inode.
+    /// </summary>
     private const int StatWords = 18;
 
     /// <summary>Whether libc exports <c>stat</c>, as glibc does since 2.33.</summary>
@@ -84,7 +87,7 @@ internal static partial class PosixCalls
             throw Fault($"fsync of {path}");
     }
 
-    /// <summary>fsync(2) of a directory makes the names in it durable. Windows neither has nor needs such a call.</summary>
+    /// <summary>Makes a directory's entries durable with fsync(2). Windows neither has nor requires such a call.</summary>
     public static void FlushDirectory(string path)
     {
         if (OperatingSystem.IsWindows())

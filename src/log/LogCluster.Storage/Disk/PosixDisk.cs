@@ -270,6 +270,7 @@ internal static class DiskFaults
                 or NotSupportedException
                 or OperationCanceledException;
 
+    /// <summary>Converts a file error to an <c>IOException</c> that names the action and the path.</summary>
     /// <param name="action">The verb for the message, such as "open".</param>
     public static IOException Translate(string action, string path, Exception fault) =>
         new($"Could not {action} {path}: {Reason(fault)}", fault)

@@ -33,7 +33,7 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
     /// <summary>Returns the free bytes of the disk without the reserve.</summary>
     public override long GetFreeBytes(string directory) => Math.Max(0, Inner.GetFreeBytes(directory) - ReserveOf(directory));
 
-    /// <summary>The reserve of a disk of this size.</summary>
+    /// <summary>Returns the number of bytes to reserve on a disk of this size.</summary>
     /// <param name="configuredBytes">The value of <c>logcluster.disk.reserved.bytes</c>.</param>
     public static long ReserveOf(long configuredBytes, long totalBytes) =>
         configuredBytes >= 0 ? configuredBytes : Math.Min(totalBytes / 20, DefaultBytesMax);
@@ -69,6 +69,9 @@ public sealed class ReservedDisk(IDisk disk, long reservedBytes, TimeProvider ti
         private long _creditBytes;
         private long _creditUntilMs;
 
+        /// <summary>
+        /// Charges a write to the free space. Returns false if the write would use more of the reserve than it is allowed.
+        /// </summary>
         /// <param name="start">The first bytes of the write, or all of them.</param>
         public bool TryUse(int sizeBytes, ReadOnlySpan<byte> start, bool isOfClients)
         {

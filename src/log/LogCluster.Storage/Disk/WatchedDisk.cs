@@ -30,7 +30,9 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
     /// </summary>
     public string? ProbedDirectory { get; set; }
 
-    /// <summary>Whether changes or flushes have not returned for <paramref name="limit"/>. One watcher calls it at intervals.</summary>
+    /// <summary>
+    /// Returns whether disk changes or flushes have been blocked for <paramref name="limit"/>. A single watcher must call it periodically.
+    /// </summary>
     public bool IsStalled(TimeSpan interval, TimeSpan limit) =>
         _changes.IsStalled(interval, limit)
         | _flushes.IsStalled(interval, limit)
@@ -67,6 +69,9 @@ public sealed class WatchedDisk(IDisk disk, Action<IOException> onFault, Action?
 
     private void BeforeChange(string path) => beforeChange?.Invoke(path);
 
+    /// <summary>
+    /// Runs a disk operation, tracks it for stall detection, and records I/O errors. Throws if the disk has already failed.
+    /// </summary>
     /// <param name="keepsContent">True if the operation modifies no data, such as a flush or opening an existing file.</param>
     private void Change(string path, Action change, bool keepsContent = false, DiskCalls? calls = null)
     {

@@ -22,8 +22,8 @@ internal interface IJournaledLog
     void StartWriteBack();
 
     /// <summary>
-    /// Flushes the segments, unless the log has failed or is closed. False if it must be tried again, because a file could not be opened
-    /// or written. Called without any lock.
+    /// Flushes the segments, unless the log has failed or is closed. Returns false if a file could not be opened or written, so the flush
+    /// must be retried. Called without any lock.
     /// </summary>
     bool TryFlush();
 }

@@ -24,7 +24,7 @@ public sealed class JournalBypass
     private double _flushMs = 2;
 
     /// <summary>
-    /// The size at which appends may bypass the journal. Writing this many bytes twice costs about as much as one extra flush.
+    /// The append size at which a log may bypass the journal. Writing this many bytes twice costs about as much as one extra flush.
     /// </summary>
     internal static int BytesMin => Knob.Of(64 << 10, name: "BypassBytesMin");
 

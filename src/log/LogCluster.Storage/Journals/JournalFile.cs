@@ -46,6 +46,7 @@ internal sealed class JournalFile(string path)
 
     public void Forget(IJournaledLog log) => _ends.Remove(log);
 
+    /// <summary>Returns the path of a journal file.</summary>
     /// <param name="firstFrame">The number of the first frame in the file.</param>
     /// <param name="syncMarker">The first bytes of each frame. The file name stores it, so it survives damaged content.</param>
     public static string PathOf(string directory, long firstFrame, int syncMarker) =>

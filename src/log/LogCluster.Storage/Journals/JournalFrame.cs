@@ -32,6 +32,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
     /// <summary>The logs with entries in this frame, each with its end offset after its last entry.</summary>
     public IReadOnlyDictionary<IJournaledLog, JournaledEnd> Ends => _ends;
 
+    /// <summary>Adds an entry for a log's append or truncation to this frame.</summary>
     /// <param name="batches">The appended batches; empty for a truncation.</param>
     public void Add(IJournaledLog log, long from, long end, ReadOnlySpan<byte> batches)
     {
@@ -64,7 +65,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
 
     private static uint Checksum(ReadOnlySpan<byte> frame) => Crc32C.Append(Crc32C.Compute(frame[..CrcAt]), frame[HeaderBytes..]);
 
-    /// <summary>The number of a frame and the length of its entries; null if no frame begins here.</summary>
+    /// <summary>Parses a frame header, and returns the frame number and the size of its entries; null if no frame starts here.</summary>
     public static (long Number, int EntriesBytes)? ReadHeader(ReadOnlySpan<byte> header, int syncMarker) =>
         header.Length == HeaderBytes
         && BinaryPrimitives.ReadInt32BigEndian(header) == syncMarker
@@ -74,6 +75,7 @@ internal sealed class JournalFrame(int syncMarker, long number, int capacityByte
 
     public static bool IsSound(ReadOnlySpan<byte> frame) => BinaryPrimitives.ReadUInt32BigEndian(frame[CrcAt..]) == Checksum(frame);
 
+    /// <summary>Decodes the entries of a journal frame.</summary>
     /// <param name="position">The byte position of the frame in its file.</param>
     public static List<JournalEntry> ReadEntries(ReadOnlyMemory<byte> frame, long position)
     {

@@ -54,6 +54,7 @@ public sealed class LogJournal : IDisposable
     private volatile IOException? _shortage;
     private volatile bool _isClosed;
 
+    /// <summary>Creates the journal of a log directory.</summary>
     /// <param name="bytesMax">The journal size above which logs are flushed, so that files can be deleted.</param>
     /// <param name="syncMarker">A positive number that clients cannot guess; see <see cref="JournalFrame"/>.</param>
     /// <param name="failed">
@@ -119,7 +120,7 @@ public sealed class LogJournal : IDisposable
         _shortage is { } fault ? new($"The journal in {_directory} cannot grow: {fault.Message}", fault.HResult) : null;
 
     /// <summary>
-    /// Makes all entries durable that were added before. Returns false while the disk is full or no file can be opened; a later call then
+    /// Makes all previously added entries durable. Returns false while the disk is full or no file can be opened; a later call then
     /// retries. Throws <see cref="IOException"/> when the log directory has failed.
     /// </summary>
     public bool TrySync()

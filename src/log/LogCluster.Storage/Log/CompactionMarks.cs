@@ -30,13 +30,13 @@ public sealed class CompactionMarks
     /// <summary>Whether the log may contradict its leader's, so that a new copy must replace it.</summary>
     public bool RequiresRefetch => Volatile.Read(ref _refetchOffset) > 0;
 
-    /// <summary>Whether the log ends below its mark, because it is an unfinished copy of a compacted log.</summary>
+    /// <summary>Whether this is an unfinished copy of a compacted log, which still ends below its compaction mark.</summary>
     public bool IsPartialCopy => _log.View is var view && view.LogEndOffset < view.Mark.EndOffset;
 
     /// <summary>Adopts the compaction mark of the source log that this log replicates.</summary>
     public void Adopt(CompactionMark mark) => Store(mark, refetchOffset: null);
 
-    /// <summary>Sets a mark with a new id, which no other log has.</summary>
+    /// <summary>Replaces the compaction mark, using a new id that no other log has.</summary>
     public void Renew(long endOffset) => Adopt(Create(endOffset));
 
     /// <summary>Records that a new copy must replace this log, which must not be empty.</summary>
@@ -49,8 +49,8 @@ public sealed class CompactionMarks
     }
 
     /// <summary>
-    /// Makes the log authoritative, because its replica was elected. Only an unclean election changes anything here. The change takes
-    /// effect even if the write fails, because followers could never reach a mark above the log end offset.
+    /// Cancels any refetch and caps the compaction mark at the log end offset when this replica becomes leader. Only an unclean election
+    /// requires this. The change applies even if the write fails, because followers could never reach a mark above the log end offset.
     /// </summary>
     internal void OnElected()
     {
@@ -64,7 +64,9 @@ public sealed class CompactionMarks
 
     internal void CopyFrom(CompactionMarks other) => Store(other.Current, other._refetchOffset);
 
-    /// <summary>Writes the mark for removals below this offset. The caller publishes it together with the compacted segment.</summary>
+    /// <summary>
+    /// Persists the compaction mark for removals below this offset. The caller publishes it together with the compacted segment.
+    /// </summary>
     internal CompactionMark PrepareRemoval(long endOffset)
     {
         var mark = Create(Math.Max(endOffset, Current.EndOffset));

@@ -87,8 +87,8 @@ public sealed class LeaderEpochHistory
     }
 
     /// <summary>
-    /// The end offset of <paramref name="epoch"/>, with the largest known epoch that is not above it. The end is the start offset of the
-    /// next epoch, or <paramref name="logEndOffset"/> for the latest. Both are -1 for an epoch that the log does not know.
+    /// Returns the largest known leader epoch up to <paramref name="epoch"/>, with its end offset. The end is the start offset of the next
+    /// epoch, or <paramref name="logEndOffset"/> for the latest. Both are -1 for an epoch that the log does not know.
     /// </summary>
     public OffsetAndEpoch EndOffsetFor(LeaderEpoch epoch, long logEndOffset) => EndOffsetFor(_entries, epoch, logEndOffset);
 
@@ -199,7 +199,7 @@ public sealed class LeaderEpochHistory
         _entries = entries;
     }
 
-    /// <summary>The path of the file if it was written since the last call. The caller flushes it.</summary>
+    /// <summary>Returns the checkpoint file's path for the caller to flush; null if the file was not written since the last call.</summary>
     internal string? TakeUnflushed()
     {
         var path = _isUnflushed ? Path.Combine(_directory, LeaderEpochCheckpoint.FileName) : null;

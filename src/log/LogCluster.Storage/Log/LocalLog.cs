@@ -113,7 +113,7 @@ internal sealed class LocalLog
         };
     }
 
-    /// <summary>Publishes a mark, atomically with the compacted segments that it describes.</summary>
+    /// <summary>Publishes a compaction mark atomically with the compacted segments that it describes.</summary>
     public void SetMark(CompactionMark mark, LogSegment[]? segments = null)
     {
         HasChanged |= segments is not null;
@@ -145,7 +145,8 @@ internal sealed class LocalLog
     public void Fail() => _failed = true;
 
     /// <summary>
-    /// Switches to the files of a copy. Retains the current producer state, because the producers' records may have been deleted.
+    /// Switches this log to the files of its copy. Retains the current producer state, because the producers' records may have been
+    /// deleted.
     /// </summary>
     public void ContinueWith(LocalLog copy)
     {

@@ -35,7 +35,7 @@ public sealed record LogConfig
     /// <summary>retention.bytes: the partition size above which old segments are deleted; -1 for no limit.</summary>
     public long RetentionBytes { get; init; } = -1;
 
-    /// <summary>Whether cleanup.policy has "delete". Without it only segments below the log start offset are deleted.</summary>
+    /// <summary>Whether cleanup.policy includes "delete". Otherwise, only segments below the log start offset are deleted.</summary>
     public bool DeletesByRetention { get; init; } = true;
 
     /// <summary>Whether cleanup.policy currently includes "compact".</summary>

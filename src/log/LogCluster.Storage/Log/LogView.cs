@@ -34,7 +34,7 @@ public sealed class LogView
     /// <summary>The first offset that can be read.</summary>
     public long LogStartOffset { get; }
 
-    /// <summary>The first offset that can be read from the disk. Only in a tiered log is it above the log start offset.</summary>
+    /// <summary>The first offset available on local disk. It exceeds the log start offset only in a tiered log.</summary>
     public long LocalStartOffset => Math.Max(LogStartOffset, BaseOffset);
 
     /// <summary>True if the oldest records exist only in the object store.</summary>
@@ -63,7 +63,7 @@ public sealed class LogView
     /// <summary>The base offset of the active segment.</summary>
     public long ActiveBaseOffset => Segments[^1].BaseOffset;
 
-    /// <summary>The path of the file with this offset.</summary>
+    /// <summary>Returns the path of the segment file that contains an offset.</summary>
     public string FileOf(long offset) => Segments[Math.Max(0, IndexOf(offset))].Path;
 
     /// <summary>The segments by base offset; never empty. The last one is the active segment.</summary>
@@ -94,14 +94,14 @@ public sealed class LogView
     /// </summary>
     internal long WrittenMsOf(int segment) => Math.Min(NewestMsOf(segment), Segments[segment].LastAppendMs);
 
-    /// <summary>The timestamp of the segment's first batch, or the time of its creation when that has none.</summary>
+    /// <summary>Returns the timestamp of a segment's first batch, or the segment's creation time if that batch has no timestamp.</summary>
     internal long OldestMsOf(int segment) =>
         Segments[segment].FirstTimestampMs is var timestampMs and >= 0 ? timestampMs : Segments[segment].CreatedMs;
 
-    /// <summary>The size of the segment with this offset and of all later ones, without the active one.</summary>
+    /// <summary>Returns the total size of the sealed segments, starting with the segment that contains this offset.</summary>
     public long SealedBytesFrom(long offset) => Segments[Math.Max(0, IndexOf(offset))..^1].Sum(segment => (long)segment.SizeBytes);
 
-    /// <summary>The base offset of the next segment, or the log end offset.</summary>
+    /// <summary>Returns a segment's end offset: the next segment's base offset, or the log end offset.</summary>
     public long EndOffsetOf(int segment) => segment == Segments.Length - 1 ? LogEndOffset : Segments[segment + 1].BaseOffset;
 
     /// <summary>The index of the segment whose range contains the offset; -1 when all segments start above it.</summary>

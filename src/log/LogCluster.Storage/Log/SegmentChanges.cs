@@ -18,7 +18,9 @@ internal sealed class SegmentChanges(
 {
     private readonly LinkedList<(LogSegment Segment, DeletionDelay Delay)> _deleted = [];
 
-    /// <summary>When the first deleted files may be unlinked; <see cref="MaintenanceDeadlines.Never"/> without any.</summary>
+    /// <summary>
+    /// Returns the earliest time at which deleted files may be unlinked; <see cref="MaintenanceDeadlines.Never"/> if there are none.
+    /// </summary>
     public long NextPurgeMs(long monotonicMs) =>
         _deleted.Count == 0 ? MaintenanceDeadlines.Never : _deleted.Min(deleted => deleted.Delay.EndMs(monotonicMs));
 
@@ -60,6 +62,7 @@ internal sealed class SegmentChanges(
         return ([.. view.Segments[..index], truncated], endOffset);
     }
 
+    /// <summary>Renames the segments' files for delayed deletion, and deletes their producer snapshots.</summary>
     /// <param name="keptSnapshot">The base offset of a replacement segment, whose producer snapshot is retained.</param>
     public void Delete(LogSegment[] segments, LogConfig config, long keptSnapshot = -1)
     {
@@ -189,8 +192,8 @@ internal static class RollPolicy
     }
 
     /// <summary>
-    /// The base offset of the next segment: the log end offset, even before a gap, so that recovery notices when a segment lost its end.
-    /// Only a gap wider than a segment's relative offsets is skipped.
+    /// Returns the next segment's base offset. This is the log end offset, even before an offset gap, so that recovery can detect a
+    /// truncated segment. A gap is skipped only if it exceeds a segment's relative offset range.
     /// </summary>
     public static long BaseOffset(long logEndOffset, in AppendResult append) =>
         append.LastOffset - logEndOffset <= int.MaxValue ? logEndOffset : append.BaseOffset;
@@ -201,7 +204,9 @@ internal static class RollPolicy
             ? wallClockMs - active.CreatedMs
             : (maxTimestampMs < 0 ? wallClockMs : maxTimestampMs) - active.FirstTimestampMs;
 
-    /// <summary>How much earlier than segment.ms this segment rolls: different for each segment, and the same at each call.</summary>
+    /// <summary>
+    /// Returns the jitter subtracted from segment.ms for a segment. It varies between segments, but is constant for each.
+    /// </summary>
     private static long JitterMs(LogConfig config, TopicPartition partition, long baseOffset)
     {
         var limitMs = Math.Min(config.SegmentJitterMs, config.SegmentMs);

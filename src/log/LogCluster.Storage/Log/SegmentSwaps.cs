@@ -24,7 +24,7 @@ internal sealed class SegmentSwaps(LocalLog log, CompactionMarks marks)
         }
     }
 
-    /// <summary>How often the log was truncated since it was opened. Waits for a truncation to end.</summary>
+    /// <summary>The number of truncations since the log was opened. Reading it waits for any running truncation.</summary>
     public int Truncations
     {
         get

@@ -56,8 +56,8 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
     }
 
     /// <summary>
-    /// Checks the checksums, and that offsets ascend from <paramref name="nextOffset"/> on. A compacted log may have gaps. Accepts the
-    /// batches before the first damaged one, so that the log then ends where the damage is.
+    /// Stages a follower append: verifies the checksums, and that offsets ascend from <paramref name="nextOffset"/>. A compacted log may
+    /// have gaps. Only the batches before the first corrupt batch are accepted, so the log then ends at the corruption.
     /// </summary>
     public static StagedAppend AsFollower(ReadOnlyMemory<byte> batches, long nextOffset, ProducerStateTable producers)
     {
@@ -98,8 +98,8 @@ internal readonly record struct StagedAppend(AppendResult Result, LeaderEpoch La
 }
 
 /// <summary>
-/// The result of an append. With an <see cref="Error"/> nothing was written. A duplicate counts as success, with the offsets and the
-/// timestamp of the first append.
+/// The result of an append. If <see cref="Error"/> is set, nothing was written. A duplicate succeeds with the original offsets and
+/// timestamp.
 /// </summary>
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct AppendResult(ErrorCode Error, long BaseOffset, long LastOffset, long MaxTimestampMs, bool IsDuplicate)

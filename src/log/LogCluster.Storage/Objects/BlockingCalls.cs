@@ -7,15 +7,17 @@ namespace LogCluster.Storage.Objects;
 /// <param name="usesThreads">False for a simulated disk, whose operations stay on the caller's scheduler.</param>
 internal sealed class BlockingCalls(string root, bool usesThreads)
 {
-    /// <summary>With this many abandoned threads, all new calls fail immediately.</summary>
+    /// <summary>The number of abandoned threads at which all new calls fail immediately.</summary>
     private const int AbandonedMax = 128;
 
-    /// <summary>The same limit for one top-level directory, so that one topic cannot reach the total limit.</summary>
+    /// <summary>The abandoned thread limit per top-level directory, so that one topic cannot exhaust the total limit.</summary>
     private const int AbandonedPerDirectoryMax = 16;
 
     private readonly List<string> _abandoned = [];
 
-    /// <summary>Begins a call, which the caller disposes. Throws <see cref="IOException"/> if too many earlier calls still hang.</summary>
+    /// <summary>
+    /// Starts a file system call, which the caller disposes. Throws <see cref="IOException"/> if too many earlier calls are still blocked.
+    /// </summary>
     public Call Begin(string key, CancellationToken cancellation)
     {
         var directory = key.Split('/', 2)[0];

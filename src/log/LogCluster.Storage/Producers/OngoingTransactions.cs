@@ -42,7 +42,8 @@ internal sealed class OngoingTransactions
     }
 
     /// <summary>
-    /// Removes the transactions whose markers are below the offset: these are replicated, or deleted. False if there are none.
+    /// Stops tracking the transactions whose markers are below the offset, and so are replicated or deleted. Returns false if there are
+    /// none.
     /// </summary>
     public bool RemoveEndedBelow(long offset)
     {

@@ -123,8 +123,8 @@ internal static class ProducerHistory
     private const int SearchedBytesMax = 64 << 20;
 
     /// <summary>
-    /// Searches for more batches of the producer whose batch was just rejected. True if there are any: the rejected batch may be a retry of
-    /// one.
+    /// Searches the log for earlier batches of a producer whose batch was just rejected. Returns true if any are found, because the
+    /// rejected batch may then be a duplicate.
     /// </summary>
     public static bool TryFindEarlierBatches(ProducerStateTable producers, LogSegment[] segments, ReadOnlySpan<byte> refused)
     {

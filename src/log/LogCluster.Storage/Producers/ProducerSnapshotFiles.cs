@@ -17,7 +17,9 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
 
     public bool Has(long offset) => _offsets.Contains(offset);
 
-    /// <summary>Writes a snapshot, unless nothing was appended since the last one, or since the base offset of the first segment.</summary>
+    /// <summary>
+    /// Writes a producer snapshot if the log has advanced beyond the last snapshot or, if none exists, the first segment's base offset.
+    /// </summary>
     public void WriteIfNewer(ProducerStateTable table, long firstOffset)
     {
         if (table.EndOffset > (LatestOffset ?? firstOffset))
@@ -42,7 +44,7 @@ internal sealed class ProducerSnapshotFiles(IDisk disk, string directory, IEnume
         _unflushed.Add(table.EndOffset);
     }
 
-    /// <summary>Stores a snapshot of another replica. Does nothing if it is empty.</summary>
+    /// <summary>Durably stores a producer snapshot from another replica. Ignores an empty snapshot.</summary>
     public void WriteDurably(long offset, byte[] snapshot)
     {
         if (snapshot.Length == 0)

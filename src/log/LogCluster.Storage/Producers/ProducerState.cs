@@ -37,7 +37,9 @@ public sealed class ProducerState
     /// </summary>
     public long LastSeenMs { get; internal set; } = -1;
 
-    /// <summary>True when the log may have more of the last five batches, as a snapshot contains only one.</summary>
+    /// <summary>
+    /// Whether the log may contain recent batches of this producer that are missing here. A snapshot stores only one of the last five.
+    /// </summary>
     public bool HasUnknownBatches { get; private set; }
 
     /// <summary>First offset of the open transaction; null if there is none.</summary>
@@ -131,7 +133,7 @@ public sealed class ProducerState
         return copy;
     }
 
-    /// <summary>Sets the state that a snapshot contains.</summary>
+    /// <summary>Restores this producer's state from the fields of a snapshot.</summary>
     internal void Restore(short epoch, int coordinatorEpoch, long timestampMs, ProducerBatch? last)
     {
         Epoch = epoch;

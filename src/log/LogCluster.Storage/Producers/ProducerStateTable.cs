@@ -136,7 +136,7 @@ internal sealed class ProducerStateTable
         EndOffset = endOffset;
     }
 
-    /// <summary>Replaces the state of a producer by one with more of its earlier batches.</summary>
+    /// <summary>Replaces a producer's state with a version that includes more of its earlier batches.</summary>
     public void Replace(ProducerState state) => _producers![state.ProducerId] = state;
 
     /// <summary>Adds a producer from a snapshot.</summary>

@@ -14,12 +14,13 @@ namespace LogCluster.Storage.Segments;
 internal readonly record struct BatchNeighbours(long PreviousEnd, LeaderEpoch? PreviousEpoch, long NextOffset, LeaderEpoch? NextEpoch)
 {
     /// <summary>
-    /// True if the offsets of a batch fit between its neighbours. Only compaction leaves a gap before a batch. In a log without gaps no
-    /// wrong offset fits.
+    /// Returns whether a batch's offsets fit between the adjacent batches. Only compaction leaves gaps, so in a gapless log this detects
+    /// every wrong offset.
     /// </summary>
     public bool HavePlaceFor(in RecordBatchHeader batch) =>
         batch.BaseOffset == PreviousEnd || (batch.BaseOffset > PreviousEnd && batch.NextOffset <= NextOffset);
 
+    /// <summary>Returns whether a batch's leader epoch is plausible, given the epoch history and the adjacent batches.</summary>
     /// <param name="epoch">The leader epoch in the batch header.</param>
     /// <param name="known">
     /// The epoch of the batch's offset in the epoch history. If the two differ, one is corrupt, and the adjacent batches decide which.

@@ -20,6 +20,7 @@ public sealed class GaplessRange
     private volatile Bounds _bounds = new(0, 0);
     private Bounds _stored;
 
+    /// <summary>Loads the gapless range from a partition directory.</summary>
     /// <param name="mayExist">False skips reading the file, which a log that has never rolled does not have.</param>
     public GaplessRange(IDisk disk, string directory, bool mayExist = true)
     {
@@ -34,7 +35,7 @@ public sealed class GaplessRange
         _stored = _bounds;
     }
 
-    /// <summary>Whether the segment with this base offset began where the one before it ended.</summary>
+    /// <summary>Returns whether the segment at this base offset is known to start exactly where the previous segment ended.</summary>
     public bool Contains(long baseOffset) => _bounds is var (from, to) && from < baseOffset && baseOffset <= to;
 
     /// <summary>

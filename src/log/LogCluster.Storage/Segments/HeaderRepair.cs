@@ -45,7 +45,7 @@ public static class HeaderRepair
         return changes;
     }
 
-    /// <summary>A quick check that returns false if <see cref="Find"/> would certainly not correct this batch.</summary>
+    /// <summary>Quickly checks whether <see cref="Find"/> might correct this batch. False means that it certainly would not.</summary>
     internal static bool MayChange(in RecordBatchHeader batch, in BatchNeighbours neighbours) =>
         (batch.BaseOffset != neighbours.PreviousEnd && neighbours.PreviousEnd + batch.LastOffsetDelta + 1 == neighbours.NextOffset)
         || batch.LeaderEpoch < neighbours.PreviousEpoch

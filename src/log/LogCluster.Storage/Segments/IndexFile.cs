@@ -93,7 +93,7 @@ internal sealed class IndexFile(IDisk disk, SegmentFile name, int entryBytes, in
         return first;
     }
 
-    /// <summary>Opens the file before its name is removed, if entries must be read from it.</summary>
+    /// <summary>Opens the index file before it is renamed or deleted, unless its entries are in memory.</summary>
     public void KeepOpen()
     {
         if (_entries is null && Count > 0)

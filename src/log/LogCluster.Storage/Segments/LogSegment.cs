@@ -43,6 +43,7 @@ internal sealed class LogSegment
     /// <summary>The position after which this process has written all bytes, or verified them during recovery.</summary>
     private int _writtenFrom;
 
+    /// <summary>Creates the in-memory representation of a segment and its indexes.</summary>
     /// <param name="suffix">The file name suffix of a segment that is not yet part of the log.</param>
     public LogSegment(
         IDisk disk,
@@ -138,8 +139,8 @@ internal sealed class LogSegment
     public SegmentFile NameOf(string extension) => new(_directory, BaseOffset, extension + _suffix);
 
     /// <summary>
-    /// The largest timestamp and the last offset of its batch; (-1, base offset) without any. Only for the writer: readers take it from
-    /// their view, or from the time index of a sealed segment.
+    /// The segment's largest timestamp and the last offset of its batch; (-1, base offset) if there is none. Only the writer may use it.
+    /// Readers use their log view, or a sealed segment's time index.
     /// </summary>
     public TimestampOffset LargestTimestamp => _largestTimestamp ??= Times.LastEntry;
 
@@ -160,7 +161,7 @@ internal sealed class LogSegment
 
     public bool CanHold(long offset) => offset >= BaseOffset && offset - BaseOffset <= int.MaxValue;
 
-    /// <summary>The position of a batch at or before the one with this offset.</summary>
+    /// <summary>Returns a file position from which to scan for an offset: the start of its batch or of an earlier batch.</summary>
     public int BatchPositionFor(long offset) => ConfirmedPosition(Offsets.UnconfirmedEntryFor(offset));
 
     /// <summary>The position of a batch at or before this position.</summary>
@@ -345,7 +346,10 @@ internal sealed class LogSegment
         Times.File.Seal();
     }
 
-    /// <summary>Makes the log durable, and the indexes of a sealed segment: no recovery rebuilds those below the recovery point.</summary>
+    /// <summary>
+    /// Flushes the log file. For a sealed segment, also flushes the indexes, because recovery does not rebuild indexes below the recovery
+    /// point.
+    /// </summary>
     public void Flush(bool isSealed)
     {
         File.Flush();
@@ -370,8 +374,8 @@ internal sealed class LogSegment
     }
 
     /// <summary>
-    /// Keeps the segment from being deleted while a reader uses it. False when the segment is retired, and the reader's view therefore
-    /// outdated.
+    /// Acquires a lease, which prevents deletion while a reader uses the segment. Returns false if the segment is retired, so the reader's
+    /// view is stale.
     /// </summary>
     public bool TryLease()
     {
@@ -396,8 +400,8 @@ internal sealed class LogSegment
     }
 
     /// <summary>
-    /// Rejects new leases and closes the files after the last one. Until then they stay open, so the caller can rename or unlink them.
-    /// False when there are readers.
+    /// Retires the segment: rejects new leases, and closes the files when the last lease is released. Until then they stay open, so the
+    /// caller can rename or unlink them. Returns false if readers remain.
     /// </summary>
     public bool Retire()
     {

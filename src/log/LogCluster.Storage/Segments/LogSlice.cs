@@ -31,7 +31,7 @@ public sealed class LogSlice : IByteRegion
 
     public int Length { get; private set; }
 
-    /// <summary>The segment that the slice keeps from being deleted; null in memory, and after <see cref="Dispose"/>.</summary>
+    /// <summary>The leased segment; null for an in-memory slice, and after <see cref="Dispose"/>.</summary>
     internal LogSegment? Segment => _leased;
 
     internal int Position => (int)_position;

@@ -25,8 +25,8 @@ internal sealed class OffsetIndex(IDisk disk, SegmentFile name, long baseOffset,
     }
 
     /// <summary>
-    /// The entry of a batch at or before the one with <paramref name="offset"/>. Its position is 0 without such an entry, or if the index
-    /// is unreadable.
+    /// Returns the index entry from which to scan forward for <paramref name="offset"/>. Its position is 0 without such an entry, or if the
+    /// index is unreadable.
     /// </summary>
     public (long Offset, int Position) UnconfirmedEntryFor(long offset) => LastEntry(offset - baseOffset, byPosition: false);
 

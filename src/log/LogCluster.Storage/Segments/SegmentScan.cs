@@ -20,6 +20,7 @@ internal sealed class SegmentScan(LogSegment segment, int fileBytes, long nextBa
 
     public int HeadersCorrected { get; private set; }
 
+    /// <summary>Scans the segment, repairs corrupt batch headers where possible, and passes each valid batch to <c>use</c>.</summary>
     /// <param name="epochs">The epoch history of the log, as far as it is known.</param>
     /// <param name="use">Called with the reader positioned at each valid batch.</param>
     public void Run(IReadOnlyList<EpochStart> epochs, Action<BatchReader> use)

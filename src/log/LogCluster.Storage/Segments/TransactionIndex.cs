@@ -133,8 +133,8 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     }
 
     /// <summary>
-    /// Adds the transactions with offsets from <paramref name="fetchOffset"/> to below <paramref name="endOffset"/>. False when later
-    /// segments may have more of them.
+    /// Collects the aborted transactions that overlap the range from <paramref name="fetchOffset"/> to <paramref name="endOffset"/>,
+    /// exclusive. Returns false if later segments must also be searched.
     /// </summary>
     public bool Collect(long fetchOffset, long endOffset, List<AbortedTransaction> found)
     {
@@ -152,7 +152,7 @@ internal sealed class TransactionIndex(IDisk disk, SegmentFile name, bool exists
     }
 
     /// <summary>
-    /// The entries with their checksum. Immutable: a successor may share the array, and uses only the part behind these entries.
+    /// An immutable snapshot of the entries and their checksum. A later snapshot may share the array, but only appends to it.
     /// </summary>
     private sealed record Content(ArraySegment<AbortedTransaction> Entries, uint Checksum)
     {

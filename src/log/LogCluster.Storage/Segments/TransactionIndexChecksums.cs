@@ -22,6 +22,7 @@ public sealed class TransactionIndexChecksums
     /// <summary>The stored checksums, by the base offset of their segments.</summary>
     private Dictionary<long, long> _stored = [];
 
+    /// <summary>Loads the stored transaction index checksums of a log.</summary>
     /// <param name="exists">True if the file exists. Most logs have no aborted transaction, and so no file.</param>
     public TransactionIndexChecksums(IDisk disk, string directory, bool exists)
     {
@@ -36,11 +37,14 @@ public sealed class TransactionIndexChecksums
     }
 
     /// <summary>
-    /// True if the index is as it was, or if its checksum is not known. Throws <see cref="IOException"/> if the index cannot be read.
+    /// Returns whether a segment's transaction index matches its stored checksum; true if no checksum is stored. Throws
+    /// <see cref="IOException"/> if the index cannot be read.
     /// </summary>
     internal bool MatchesOrIsUnknown(LogSegment segment) => MatchesOrIsUnknown(segment.BaseOffset, segment.Transactions.Checksum);
 
-    /// <summary>True if the index of the segment at this base offset had these entries, or if its checksum is not known.</summary>
+    /// <summary>
+    /// Returns whether these entries match the stored checksum for the segment at this base offset; true if no checksum is stored.
+    /// </summary>
     public bool MatchesOrIsUnknown(long baseOffset, IEnumerable<AbortedTransaction> entries) =>
         MatchesOrIsUnknown(baseOffset, Crc32C.Append(0, TransactionIndex.BytesOf([.. entries])));
 

@@ -65,7 +65,7 @@ internal abstract class Group(string id)
 
     public virtual ErrorCode ValidateOffsetDeletion() => ErrorCode.None;
 
-    /// <summary>When the retention time of an offset began (KIP-211); null while no offset of the group may expire.</summary>
+    /// <summary>Returns the start of an offset's retention period (KIP-211); null while the group's offsets cannot expire.</summary>
     public abstract long? RetentionStartMs(CommittedOffset offset);
 
     public abstract IEnumerable<MemberSummary> Summarize(MetadataImage image);
@@ -93,7 +93,7 @@ internal abstract class Group(string id)
     }
 }
 
-/// <summary>A group of any kind, for metrics and reports. Immutable. Type and state have the names that ListGroups returns.</summary>
+/// <summary>An immutable summary of a group of any type, for metrics and reports. Type and state names match ListGroups.</summary>
 public sealed record GroupSummary(string Type, string State, IReadOnlyList<MemberSummary> Members)
 {
     public bool IsHeld { get; init; }

@@ -20,7 +20,9 @@ namespace LogCluster.Coordinators.Groups;
 /// </summary>
 public sealed class GroupCoordinator(GroupSettings settings, IGroupContext context, TimeProvider time, Random random) : ICoordinator
 {
-    /// <summary>Kafka's group coordinators write this base sequence, although their batches have no producer id.</summary>
+    /// <summary>
+    /// The base sequence for this coordinator's batches. Kafka writes the same value, although the batches have no producer id.
+    /// </summary>
     private const int BaseSequence = 0;
 
     /// <summary>
@@ -181,9 +183,9 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
         );
 
     /// <summary>
-    /// Prepares a commit of offsets in a transaction. Null when the group's partition knows the transaction already, or is led elsewhere.
-    /// Otherwise the coordinator of the transaction has to verify it before <see cref="CommitOffsetsAsync(TxnOffsetCommitRequest, short,
-    /// VerificationGuard?, Func{string, Uuid})"/>.
+    /// Starts verifying a transactional offset commit. Returns null if the transaction is already open in the group's partition, or another
+    /// node leads that partition. Otherwise the transaction coordinator must verify it before <c>CommitOffsetsAsync(TxnOffsetCommitRequest,
+    /// short, VerificationGuard?, Func{string, Uuid})</c>.
     /// </summary>
     public VerificationGuard? StartVerification(TxnOffsetCommitRequest request) =>
         _shards.Find(request.GroupId)?.Log.Transactions?.StartVerification(request.ProducerId, request.ProducerEpoch);
@@ -221,7 +223,8 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     }
 
     /// <summary>
-    /// Ends a transaction in a partition of <c>__consumer_offsets</c>. Completes when its offsets can be read, or are dropped.
+    /// Commits or aborts a transaction in a <c>__consumer_offsets</c> partition. Completes when the transaction's offsets are visible or
+    /// discarded.
     /// </summary>
     public Task<ErrorCode> EndTransactionAsync(int partition, TransactionMarker marker) =>
         _shards.RunAsync(
@@ -351,8 +354,8 @@ public sealed class GroupCoordinator(GroupSettings settings, IGroupContext conte
     }
 
     /// <summary>
-    /// Runs a command that writes through <see cref="GroupDecisionBuilder.Apply"/> only. It also runs while the log rejects appends, so
-    /// heartbeats keep their sessions then.
+    /// Runs a group command that writes only through <see cref="GroupDecisionBuilder.Apply"/>. It runs even while the log rejects appends,
+    /// so that heartbeats still renew sessions.
     /// </summary>
     /// <param name="creates">The command may create the group, so the limit of its tenant applies: POLICY_VIOLATION.</param>
     /// <param name="grows">The command may make a member larger. Like a creation it needs memory, or gets the same error.</param>

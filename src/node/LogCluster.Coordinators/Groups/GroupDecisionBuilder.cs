@@ -73,8 +73,8 @@ internal sealed class GroupDecisionBuilder(GroupShard shard, long dependsOn)
     public void Resolve<TReply>(DeferredReply<TReply> waiting, TReply reply) => _resolved.Add(waiting.Resolve(reply));
 
     /// <summary>
-    /// Runs <paramref name="onDue"/> later, in a turn of its own. <paramref name="dependsOnLater"/> returns the offset that its replies
-    /// will depend on.
+    /// Schedules <paramref name="onDue"/> to run after a delay, in a separate turn. <paramref name="dependsOnLater"/> returns the offset
+    /// that its replies must wait for.
     /// </summary>
     public HostTimer Schedule(long afterMs, Func<long> dependsOnLater, Action<GroupDecisionBuilder> onDue) =>
         shard.Schedule(afterMs, dependsOnLater, onDue);

@@ -49,15 +49,15 @@ internal class GroupRules
     /// </summary>
     public virtual int SessionAfterLoadingMs(ClassicMember member) => member.SessionTimeoutMs;
 
-    /// <summary>A non-member may commit offsets only while the group is empty.</summary>
+    /// <summary>Returns whether a non-member may commit offsets, which requires an empty group.</summary>
     public virtual bool MayCommitAsNonMember(bool isEmpty) => isEmpty;
 
     public virtual bool MayDeleteGroup(bool isEmpty) => isEmpty;
 
-    /// <summary>Offsets of subscribed topics cannot be deleted (KIP-496).</summary>
+    /// <summary>Returns whether an offset may be deleted. Offsets of subscribed topics may not (KIP-496).</summary>
     public virtual bool MayDeleteOffset(bool isSubscribed) => !isSubscribed;
 
-    /// <summary>Offsets of subscribed topics do not expire (KIP-211).</summary>
+    /// <summary>Returns whether an offset may expire. Offsets of subscribed topics may not (KIP-211).</summary>
     public virtual bool MayExpire(bool isSubscribed) => !isSubscribed;
 
     /// <summary>
@@ -68,6 +68,6 @@ internal class GroupRules
 
     public virtual long RetentionMs(long configuredMs) => configuredMs;
 
-    /// <summary>Deleting a topic deletes its committed offsets and no others.</summary>
+    /// <summary>Returns whether a committed offset belongs to a deleted topic, and so must be deleted too.</summary>
     public virtual bool IsDeleted(string topic, Uuid topicId, DeletedTopics deleted) => deleted.Contains(topic, topicId);
 }

@@ -17,7 +17,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
     private readonly GroupTable _table = new(context.Memory);
     private ICommandHost? _host;
 
-    /// <summary>The groups' runtime on the leader; null until this node leads.</summary>
+    /// <summary>The shard's state and services for commands; null until this node is the leader.</summary>
     private GroupShard? _led;
 
     public GroupTable Table => _table;

@@ -30,7 +30,7 @@ public interface IGroupContext : ICoordinatorContext
 
     void OnRebalanced(GroupRebalance rebalance) { }
 
-    /// <summary>Called once during a rebalance that waits long for some members.</summary>
+    /// <summary>Called once per rebalance if some members take a long time to rejoin.</summary>
     void OnWaiting(GroupWait wait) { }
 
     /// <summary>Called when a client joins a group or triggers a rebalance.</summary>
@@ -52,7 +52,7 @@ public readonly record struct GroupRebalance(
 /// <param name="Missing">Each with its client and address.</param>
 public readonly record struct GroupWait(string GroupId, IReadOnlyList<string> Missing, TimeSpan Duration);
 
-/// <summary>The start of a rebalance that has not ended.</summary>
+/// <summary>The reason and start time of a rebalance in progress.</summary>
 /// <param name="AtMs">On the clock of <see cref="StateMachines.HostTimers.ElapsedMs"/>.</param>
 internal sealed record RebalanceStart(RebalanceReason Reason, long AtMs)
 {

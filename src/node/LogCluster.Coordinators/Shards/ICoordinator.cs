@@ -21,9 +21,7 @@ public interface ICoordinator
     /// </summary>
     void Resign(int partition);
 
-    /// <summary>
-    /// Completes when a partition is loaded, with the number of its objects; null if this node does not lead it any more.
-    /// </summary>
+    /// <summary>Waits until a partition is loaded, and returns its object count; null if this node is no longer its leader.</summary>
     Task<int?> CountLoadedAsync(int partition);
 
     /// <summary>Resigns all partitions permanently. Completes when their loops have ended.</summary>

@@ -61,11 +61,13 @@ public sealed class ShareCoordinator(IShareContext context, TimeProvider time) :
 
     public Task<ErrorCode> DeleteAsync(ShareKey key) => ReplaceAsync(key, epoch: 0, machine => machine.Delete(key));
 
-    /// <summary>All states in a partition of <c>__share_group_state</c>; null if this node cannot serve it now.</summary>
+    /// <summary>
+    /// Lists the share states in a <c>__share_group_state</c> partition; null if this node cannot currently serve that partition.
+    /// </summary>
     public Task<List<(ShareKey Key, ShareState State)>?> ListAsync(int shard) =>
         _shards.RunAsync(shard, (machine, _) => machine.List(), _ => null, _timeout, mayWrite: false);
 
-    /// <summary>Sets a state from a backup, unless the queue is in use.</summary>
+    /// <summary>Restores a share partition's state from a backup, unless the queue is in use.</summary>
     public Task<ErrorCode> RestoreAsync(ShareKey key, ShareState state) =>
         ReplaceAsync(key, epoch: 0, machine => machine.Restore(key, state));
 

@@ -40,7 +40,7 @@ internal sealed class ShareProgression
     /// <summary>Whether this is a priority queue, which stores cursors and unacknowledged records instead of ranges.</summary>
     private bool HasPriorities => _declared.Cursors.Count > 0;
 
-    /// <summary>The state after a reset to an offset that is not below the start offset.</summary>
+    /// <summary>Returns the share state after a forward reset to an offset at or above the start offset.</summary>
     public ShareState ResetTo(long offset)
     {
         var next = End(_state.StartOffset, offset);

@@ -50,7 +50,7 @@ public interface IShareStates
     /// <summary>Merges a change into the stored state; safe to retry. Errors: those of <c>ReadAsync</c>, and FENCED_STATE_EPOCH.</summary>
     Task<ErrorCode> WriteAsync(ShareKey key, ShareState change);
 
-    /// <summary>The state without its ranges; <see cref="ShareState.None"/> if there is none.</summary>
+    /// <summary>Reads a share partition's state without its ranges; <see cref="ShareState.None"/> if no state exists.</summary>
     /// <param name="wantsOutline">Its notes get a <see cref="QueueOutline"/>, unless the coordinator is Kafka or an older node.</param>
     Task<(ErrorCode Error, ShareState State)> SummarizeAsync(ShareKey key, bool wantsOutline = false);
 

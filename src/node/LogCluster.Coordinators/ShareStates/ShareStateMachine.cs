@@ -86,7 +86,10 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
         return Replace(key, stateEpoch, state);
     }
 
-    /// <summary>Gives a new leader the state. It always writes, because only a commit proves that this node still coordinates it.</summary>
+    /// <summary>
+    /// Returns the share state to a new partition leader. It always appends a record, because only a commit proves that this node is still
+    /// the coordinator.
+    /// </summary>
     public Decision<(ErrorCode, ShareState)> Read(ShareKey key, int leaderEpoch)
     {
         if (!_states.TryGetValue(key, out var stored))
@@ -138,7 +141,7 @@ internal sealed class ShareStateMachine(int shard, IShareContext context) : ISta
                 : ShareState.None
         );
 
-    /// <summary>The queues that have a start offset, but that the current leader of their partition has not read.</summary>
+    /// <summary>Lists the share partitions that have a start offset, but whose current leader has not loaded their state.</summary>
     public List<ShareKey> FindUnloaded() =>
         [
             .. from entry in _states

@@ -33,7 +33,7 @@ public sealed class StateRanges
 
     private StateRange this[int index] => index < BeforeCount ? _before[_removedCount + index] : _behind[Count - 1 - index];
 
-    /// <summary>The first range that contains the offset or lies above it.</summary>
+    /// <summary>Returns the first range that contains or follows the offset; null if there is none.</summary>
     public StateRange? From(long offset) => IndexOf(offset) is var index && index < Count ? this[index] : null;
 
     public void Merge(StateRange added)

@@ -19,7 +19,7 @@ public sealed class CommitGate(TimeProvider time)
     public void Pause(Uuid leaseId, int durationMs) =>
         Interlocked.Exchange(ref _lease, new(leaseId, time.MonotonicMs() + Math.Min(durationMs, LeaseMsMax)));
 
-    /// <summary>Ends a lease. Returns true only if no commit has passed since the lease began.</summary>
+    /// <summary>Releases a lease, and resumes commits. Returns true only if no commit was admitted since the lease began.</summary>
     public bool Resume(Uuid leaseId)
     {
         if (Volatile.Read(ref _lease) is not { } lease || lease.Id != leaseId || !TryEnd(lease))

@@ -11,8 +11,7 @@ namespace LogCluster.Coordinators.Transactions;
 internal sealed record EndTxnCommand(TransactionalProducer Producer, bool IsCommit, bool HasOwnEpoch, long? FreshProducerId)
 {
     /// <summary>
-    /// Decides what the request does to the transaction. Without an error, <c>MustWrite</c> is false for a request whose outcome is decided
-    /// already.
+    /// Validates the request against the current transaction. On success, <c>MustWrite</c> is false if the outcome is already decided.
     /// </summary>
     public (ErrorCode Error, bool MustWrite) Decide(Transaction current, TransactionRules rules)
     {

@@ -7,8 +7,8 @@ namespace LogCluster.Coordinators.Transactions;
 public interface IMarkerSender
 {
     /// <summary>
-    /// Sends the markers until each partition has one, and reports to <see cref="TransactionCoordinator.OnMarkersWrittenAsync"/>. Called on
-    /// the thread of the shard, and again by the next coordinator.
+    /// Sends markers until every partition has received its marker, and reports to
+    /// <see cref="TransactionCoordinator.OnMarkersWrittenAsync"/>. Called on the thread of the shard, and again by the next coordinator.
     /// </summary>
     void Send(PendingMarkers pending, TransactionCoordinator coordinator);
 }

@@ -21,6 +21,6 @@ public enum TransactionResult
     Committed,
     Aborted,
 
-    /// <summary>The coordinator aborted it, because its producer did not end it in time.</summary>
+    /// <summary>The coordinator aborted the transaction because it exceeded its timeout.</summary>
     TimedOut,
 }

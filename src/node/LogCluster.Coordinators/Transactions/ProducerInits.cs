@@ -8,7 +8,7 @@ namespace LogCluster.Coordinators.Transactions;
 /// </summary>
 internal static class ProducerInits
 {
-    /// <summary>Checks the id and the epoch that a producer names: only the newest producer may continue.</summary>
+    /// <summary>Validates the producer id and epoch in the request. Only the latest producer may resume.</summary>
     public static ErrorCode Check(Transaction current, ProducerInit init) =>
         init.Known is not { } known || Names(current, known) || IsRetry(current, init) ? ErrorCode.None : ErrorCode.ProducerFenced;
 
@@ -63,7 +63,7 @@ internal sealed record ProducerInit(
     long? FreshProducerId
 );
 
-/// <summary>The producer id and epoch that a client uses from now on, or why it gets none.</summary>
+/// <summary>The producer id and epoch granted to a client, or an error code.</summary>
 internal readonly record struct ProducerGrant(ErrorCode Error, long ProducerId, short ProducerEpoch)
 {
     /// <summary>The result with which a command requests to be rerun with an unused producer id.</summary>

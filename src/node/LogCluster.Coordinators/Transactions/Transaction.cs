@@ -6,8 +6,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Transactions;
 
 /// <summary>
-/// A transactional id with its producer and its current or last transaction, as its newest record in <c>__transaction_state</c> has it.
-/// Immutable. Each change is a new record.
+/// The stored state of a transactional id in <c>__transaction_state</c>: its producer, and its current or last transaction. Immutable. Each
+/// change is a new record.
 /// </summary>
 internal sealed record Transaction(string Id)
 {
@@ -36,9 +36,7 @@ internal sealed record Transaction(string Id)
     /// </summary>
     public long PreviousProducerId { get; init; } = NoProducerId;
 
-    /// <summary>
-    /// The producer id that replaces this one at the end of the transaction, because its epochs are used up; -1 otherwise.
-    /// </summary>
+    /// <summary>The producer id to use after this transaction if the current id has exhausted its epochs; otherwise -1.</summary>
     public long NextProducerId { get; init; } = NoProducerId;
 
     public int TimeoutMs { get; init; }
@@ -61,7 +59,7 @@ internal sealed record Transaction(string Id)
 
     public bool IsCommitting => State is TransactionState.PrepareCommit or TransactionState.CompleteCommit;
 
-    /// <summary>The producer and the epoch of the next transaction, which a client learns when this one ends.</summary>
+    /// <summary>The producer id and epoch for the next transaction, which the client receives when the current transaction ends.</summary>
     public (long ProducerId, short ProducerEpoch) NextProducer =>
         NextProducerId == NoProducerId ? (ProducerId, ProducerEpoch) : (NextProducerId, (short)0);
 

@@ -123,7 +123,7 @@ public sealed class TransactionCoordinator : ICoordinator
         return ProducerGrant.Rejected(ErrorCode.PolicyViolation);
     }
 
-    /// <summary>Adds partitions to the open transaction of a producer, or begins one.</summary>
+    /// <summary>Adds partitions to a producer's open transaction, or starts a new transaction.</summary>
     /// <param name="hasOwnEpoch">The producer adds partitions by producing to them (KIP-890).</param>
     /// <param name="waits">
     /// True to wait a moment for the end of the last transaction. Other brokers must not wait here, as their requests for all producers
@@ -219,7 +219,7 @@ public sealed class TransactionCoordinator : ICoordinator
     public Task<bool> WaitForEndAsync(string transactionalId) =>
         _shards.RunAsync(transactionalId, machine => machine.WaitForEnd(transactionalId), _ => false, _settings.EndTimeout);
 
-    /// <summary>Describes each id, in the order of the request.</summary>
+    /// <summary>Handles DescribeTransactions. Results are in request order.</summary>
     public async Task<DescribeTransactionsResponse> DescribeAsync(DescribeTransactionsRequest request)
     {
         var running = request
@@ -293,7 +293,7 @@ public sealed class TransactionCoordinator : ICoordinator
         return sum;
     }
 
-    /// <summary>Runs a command, and once more with a fresh producer id if it needs one.</summary>
+    /// <summary>Runs a command, and reruns it with an unused producer id if the command requests a new id.</summary>
     private async Task<ProducerGrant> GrantAsync(
         string transactionalId,
         Func<TransactionStateMachine, long?, Decision<ProducerGrant>> command

@@ -24,7 +24,7 @@ internal class TransactionRules
     /// <summary>Allows a producer's next transaction only after every partition has the previous transaction's marker.</summary>
     public virtual bool MayBegin(Transaction last) => !last.IsEnding;
 
-    /// <summary>A transaction is complete when no partition waits for its marker.</summary>
+    /// <summary>Returns whether a transaction is complete, because every partition has received its marker.</summary>
     public virtual bool IsComplete(int unmarkedCount) => unmarkedCount == 0;
 
     /// <summary>Returns whether a repeated EndTxn requests the same outcome. Only then does it receive the original response.</summary>
@@ -43,8 +43,8 @@ internal class TransactionRules
         transaction.TimeoutMs != int.MaxValue && openMs > transaction.TimeoutMs;
 
     /// <summary>
-    /// Returns the state that the transaction log stores, which is all of it. Without the replaced epoch, the next coordinator would fence
-    /// a producer that retries its epoch bump (KAFKA-20357).
+    /// Returns the transaction state to persist, which must include every field. Without the replaced epoch, the next coordinator would
+    /// fence a producer that retries its epoch bump (KAFKA-20357).
     /// </summary>
     public virtual Transaction Stored(Transaction transaction) => transaction;
 }

@@ -19,11 +19,11 @@ public sealed record TransactionSettings
     public TimeSpan CommitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// How long a request waits for the end of the last transaction of its producer. Its markers usually need milliseconds.
+    /// How long a request waits for its producer's previous transaction to complete. Its markers usually need milliseconds.
     /// </summary>
     public TimeSpan EndTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>The epoch of the first producer of a transactional id. The simulator begins near the last one.</summary>
+    /// <summary>The initial producer epoch of a new transactional id. The simulator sets it close to the maximum epoch.</summary>
     internal short FirstEpoch { get; init; }
 
     internal TransactionRules Rules { get; init; } = TransactionRules.Default;

@@ -223,7 +223,10 @@ internal sealed class TransactionStateMachine(
         return Write(ending.Completed(WallClockMs), _ => ErrorCode.None) with { Resolved = entry.ResolveWaiting() };
     }
 
-    /// <summary>Waits until the last transaction of the id is complete. False when too many later requests wait for it, too.</summary>
+    /// <summary>
+    /// Waits until the transactional id's last transaction completes. The reply is false if newer requests displace this request from the
+    /// wait list.
+    /// </summary>
     public Decision<bool> WaitForEnd(string transactionalId)
     {
         if (Table.Find(transactionalId) is not { Transaction.IsEnding: true } entry)

@@ -90,14 +90,14 @@ public static class ForeignKeys
         "remote.log.metadata.common.client.",
     ];
 
-    /// <summary>True for a key that means something to another program, another version, a topic, or a single listener (KIP-103).</summary>
+    /// <summary>Returns whether a key belongs to other software, another Kafka version, a topic or a single listener (KIP-103).</summary>
     public static bool Contains(string key) =>
         OfOlderVersions.Concat(DynamicOnly).Concat(MessageLimitsOfClients).Concat(OfOtherParts).Contains(key, StringComparer.Ordinal)
         || ConfigTable.Find(ConfigScope.Topic, key) is not null
         || Prefixes.Any(prefix => key.StartsWith(prefix, StringComparison.Ordinal))
         || FindOfListener(key) is not null;
 
-    /// <summary>True for a key that a node ignores in its file, but obeys as a dynamic value.</summary>
+    /// <summary>Returns whether a key takes effect only as a dynamic setting, and is ignored in the configuration file.</summary>
     public static bool IsDynamicOnly(string key) => DynamicOnly.Contains(key, StringComparer.Ordinal);
 
     /// <summary>Formats a key for a log message, with the equivalent broker key if there is one.</summary>
@@ -116,7 +116,8 @@ public static class ForeignKeys
             : null;
 
     /// <summary>
-    /// The LISTENER or LISTENER.MECHANISM in a key for which <see cref="FindSecurityKey"/> has found <paramref name="known"/>.
+    /// Extracts LISTENER or LISTENER.MECHANISM from a listener-prefixed key. <paramref name="known"/> is the key's definition from
+    /// <see cref="FindSecurityKey"/>.
     /// </summary>
     public static string ScopeOf(string key, ConfigDefinition known) => key[ListenerPrefix.Length..^(known.Name.Length + 1)];
 

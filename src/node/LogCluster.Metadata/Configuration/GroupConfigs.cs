@@ -34,7 +34,7 @@ public static class GroupConfigs
         return FaultOfHeartbeatInterval(node, values);
     }
 
-    /// <summary>Brings a group's own value within the broker's limits, which may have changed since the value was set.</summary>
+    /// <summary>Clamps a group override to the broker's limits, which may have changed since the override was set.</summary>
     public static long Clamp(NodeConfig node, string key, long value)
     {
         var (least, most) = LimitKeysOf(key);

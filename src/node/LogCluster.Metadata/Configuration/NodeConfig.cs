@@ -29,7 +29,7 @@ public sealed partial record NodeConfig
 
     private ImmutableSortedDictionary<string, string> OfAllBrokers { get; init; } = TopicConfigs.NoOverrides;
 
-    /// <summary>Defaults that replace those of the table.</summary>
+    /// <summary>Node-specific defaults that override the configuration table's defaults.</summary>
     private ImmutableSortedDictionary<string, ConfigValue> OtherDefaults { get; init; } =
         ImmutableSortedDictionary.Create<string, ConfigValue>(StringComparer.Ordinal);
 
@@ -56,7 +56,9 @@ public sealed partial record NodeConfig
     /// <summary>The values that the node was started with, in the order of their names.</summary>
     public IEnumerable<ConfigValue> Given => _given.Values;
 
-    /// <summary>The dynamic values of all brokers, then those of this node. The table may lack their keys.</summary>
+    /// <summary>
+    /// The cluster-wide dynamic settings, followed by this node's. They may include keys that the configuration table does not define.
+    /// </summary>
     public IEnumerable<KeyValuePair<string, string>> Dynamic => OfAllBrokers.Concat(Own);
 
     /// <summary>The node id: <c>node.id</c>, or else <c>broker.id</c> from a Kafka 3 configuration, where -1 means unset.</summary>
@@ -201,7 +203,7 @@ public sealed partial record NodeConfig
 
     public string[] List(string key) => ConfigDefinition.SplitList(Text(key) ?? "");
 
-    /// <summary><c>log.dirs</c>, or else <c>log.dir</c>, as they are written.</summary>
+    /// <summary>The log directories exactly as configured in <c>log.dirs</c>, or in <c>log.dir</c> if the former is unset.</summary>
     public string[] LogDirectories => List(Text("log.dirs") is null ? "log.dir" : "log.dirs");
 
     private string Required(string key)

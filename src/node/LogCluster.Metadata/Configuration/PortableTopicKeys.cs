@@ -9,8 +9,8 @@ namespace LogCluster.Metadata.Configuration;
 public static class PortableTopicKeys
 {
     /// <summary>
-    /// The keys that Kafka 4.3 describes. Any other key is read-only, so a mirror into 4.3 works, and a new key of LogCluster needs no
-    /// entry anywhere.
+    /// The topic keys that Kafka 4.3 describes. All other keys are reported as read-only, so mirroring into 4.3 works without listing new
+    /// LogCluster keys.
     /// </summary>
     private static readonly HashSet<string> OfKafka = new(StringComparer.Ordinal)
     {
@@ -49,9 +49,7 @@ public static class PortableTopicKeys
         "unclean.leader.election.enable",
     };
 
-    /// <summary>
-    /// The keys that Kafka 4.0 removed. None has an effect, so a topic shows only those that it was given.
-    /// </summary>
+    /// <summary>The topic keys that Kafka 4.0 removed. They have no effect, and are described only if set on the topic.</summary>
     public static IReadOnlyList<ConfigDefinition> OfOtherVersions { get; } =
     [
         Define("message.downconversion.enable", ConfigType.Boolean),

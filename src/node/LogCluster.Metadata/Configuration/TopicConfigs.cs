@@ -13,7 +13,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
         StringComparer.Ordinal
     );
 
-    /// <summary>The keys that clients see.</summary>
+    /// <summary>The topic settings that are visible to clients.</summary>
     public IEnumerable<ConfigDefinition> Described =>
         ConfigTable
             .Of(ConfigScope.Topic)
@@ -95,7 +95,7 @@ public sealed partial class TopicConfigs(NodeConfig node, ImmutableSortedDiction
     /// <summary>Whether brokers move old segments of a topic with these settings to tiered storage (KIP-405).</summary>
     public static bool IsTiered(IReadOnlyDictionary<string, string> overrides) => IsOn(overrides, TieringKey);
 
-    /// <summary>Whether one of these new values makes a topic <see cref="IsTiered"/>.</summary>
+    /// <summary>Returns whether any of these new settings enables tiered storage; see <see cref="IsTiered"/>.</summary>
     public static bool TurnsTieringOn(IEnumerable<(string Key, string? Value)> values) =>
         values.Any(setting => setting.Key == TieringKey && bool.TryParse(setting.Value, out var isOn) && isOn);
 
@@ -185,7 +185,7 @@ public static class ReplicaThrottle
 {
     internal static bool IsKey(string name) => name is "leader.replication.throttled.replicas" or "follower.replication.throttled.replicas";
 
-    /// <summary>The partitions whose replica on this broker is throttled; null for all of them.</summary>
+    /// <summary>Returns the partitions whose replica on this broker is throttled; null if all partitions are throttled.</summary>
     public static IReadOnlyList<int>? Of(string[] parts, NodeId broker)
     {
         return parts is ["*"]

@@ -6,7 +6,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Metadata.Controllers;
 
-/// <summary>The settings of backup and restore (decision 0027), and the changes that clients must not make to them. Pure.</summary>
+/// <summary>Defines the backup and restore settings (decision 0027), and rejects forbidden client changes to them. Pure.</summary>
 public static class BackupKeys
 {
     public const string Prefix = "logcluster.backup.";
@@ -27,7 +27,10 @@ public static class BackupKeys
     public static bool Covers(TopicImage topic, MetadataImage image) =>
         SystemTopic.Find(topic.Name, image) is null or { IsBackedUp: true } && !image.IsRestoring(topic.Name);
 
-    /// <summary>Returns whether the include and exclude patterns select a topic. Any record may need the schema registry topic.</summary>
+    /// <summary>
+    /// Returns whether the include and exclude patterns select a topic for backup. The schema registry topic is included unless explicitly
+    /// excluded, because any record may depend on it.
+    /// </summary>
     public static bool Selects(string topic, NodeConfig config) =>
         (config.BackupTopicsInclude is [] || topic == RegistryCall.Topic || Matches(config.BackupTopicsInclude, topic))
         && !Matches(config.BackupTopicsExclude, topic);

@@ -67,7 +67,7 @@ internal sealed class BrokerHeartbeat(
         UpdateCordonedDirectories();
     }
 
-    /// <summary>True when the broker leads nothing, and the other brokers know the new leaders.</summary>
+    /// <summary>Returns whether the broker may shut down: it leads no partitions, and the other brokers know the new leaders.</summary>
     private bool MayShutDown()
     {
         if (state.Index.LeadsAnyPartition(broker.Id))
@@ -89,8 +89,8 @@ internal sealed class BrokerHeartbeat(
     }
 
     /// <summary>
-    /// Removes the broker from the ISR of replicas in newly offline directories, and then the directories from its registration. False when
-    /// no online directory went offline.
+    /// Removes this broker from the ISRs of replicas in newly offline directories, then removes those directories from its registration.
+    /// Returns false if no directory went offline.
     /// </summary>
     private bool RemoveOfflineDirectories(BrokerHeartbeatResponse response)
     {
@@ -115,7 +115,9 @@ internal sealed class BrokerHeartbeat(
     private bool IsOffline(TopicIdPartition key) =>
         request.OfflineLogDirs.Contains(state.Image.FindTopic(key.TopicId)!.Partitions[key.Partition].DirectoryOf(broker.Id));
 
-    /// <summary>Records the directories that accept no new replicas; null keeps them as they are (KIP-1066).</summary>
+    /// <summary>
+    /// Stores the broker's cordoned directories, which accept no new replicas (KIP-1066). A null list leaves them unchanged.
+    /// </summary>
     private void UpdateCordonedDirectories()
     {
         if (state.Image.MetadataVersion < MetadataVersions.CordonedDirectories)

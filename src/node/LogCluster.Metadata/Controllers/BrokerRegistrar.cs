@@ -68,7 +68,7 @@ internal sealed class BrokerRegistrar(ControllerState state)
         return SupportsFinalizedFeatures(request) ? null : ErrorCode.UnsupportedVersion;
     }
 
-    /// <summary>True for at least one directory, without duplicates and without directories of other brokers.</summary>
+    /// <summary>Returns whether the request lists at least one log directory, no duplicates, and no directory of another broker.</summary>
     private bool HasValidDirectories(BrokerRegistrationRequest request) =>
         request.LogDirs.Count > 0
         && !request.LogDirs.Exists(DirectoryIds.IsReserved)

@@ -15,7 +15,7 @@ internal sealed class BrokerSessions
     /// <summary>The timer delay that schedules work for the state machine's next turn.</summary>
     private const long NextTurnMs = 1;
 
-    /// <summary>A timer that runs later than this indicates that the controller was paused, not that the broker was silent.</summary>
+    /// <summary>The timer lateness above which an expiry is attributed to a controller pause rather than to missing heartbeats.</summary>
     private const long LatenessMaxMs = 1_000;
 
     /// <summary>
@@ -78,7 +78,7 @@ internal sealed class BrokerSessions
 
     public BrokerSession? Find(NodeId broker) => _sessions.GetValueOrDefault(broker);
 
-    /// <summary>Starts the session of a registration and ends that of an earlier one.</summary>
+    /// <summary>Starts a session for a broker registration, replacing the session of any earlier registration.</summary>
     public BrokerSession Open(NodeId broker, long epoch, bool isHeard)
     {
         Close(broker);
@@ -138,11 +138,11 @@ internal sealed class BrokerSessions
     public (long HeartbeatAgeMs, long TimeoutMs) Describe(NodeId broker) =>
         (Timers.ElapsedMs - _sessions[broker].LastHeartbeatMs, _timeoutMs);
 
-    /// <summary>The lowest offset that all of these brokers have applied; the maximum when there are none.</summary>
+    /// <summary>Returns the lowest metadata offset applied by these brokers; <c>long.MaxValue</c> if the list is empty.</summary>
     public long LowestMetadataOffset(IEnumerable<NodeId> brokers) =>
         brokers.Select(broker => Find(broker)?.MetadataOffset ?? BrokerSession.NoOffset).DefaultIfEmpty(long.MaxValue).Min();
 
-    /// <summary>Continues to fence a broker in a later turn.</summary>
+    /// <summary>Schedules the remaining work of fencing a broker for a later turn.</summary>
     public void ContinueLater(BrokerSession session)
     {
         session.Expiry?.Cancel();
@@ -239,7 +239,7 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
 
     public bool IsShuttingDown => ShutdownOffset != NoOffset;
 
-    /// <summary>Ends the session when the broker is silent for too long.</summary>
+    /// <summary>The timer that expires the session if the broker stops sending heartbeats.</summary>
     public HostTimer? Expiry { get; set; }
 
     /// <summary>The reconnect grace timer. It runs from a disconnection until the broker's next heartbeat.</summary>
@@ -257,7 +257,7 @@ internal sealed class BrokerSession(NodeId broker, long epoch)
 /// <summary>Why the controller fences a broker.</summary>
 public enum FencingReason
 {
-    /// <summary>The broker registered and has not been unfenced since, or this controller does not know.</summary>
+    /// <summary>The broker has been fenced since its registration, or this controller does not know the reason.</summary>
     Unknown,
 
     /// <summary>No heartbeat came within <c>broker.session.timeout.ms</c>.</summary>

@@ -53,8 +53,8 @@ internal sealed class BrokerSupervisor(ControllerState state)
     }
 
     /// <summary>
-    /// After the first heartbeat of a broker, clears the last known leaders of its partitions. This takes a turn of its own, because no
-    /// other record may change the same partitions.
+    /// Clears the last known leaders of a broker's partitions after its first heartbeat. This runs in a separate turn, because no other
+    /// record may change the same partitions.
     /// </summary>
     private List<IMetadataRecord> ClearLastKnownLeaders(BrokerSession session)
     {

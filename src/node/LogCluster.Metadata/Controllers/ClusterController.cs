@@ -82,8 +82,8 @@ public sealed class ClusterController : IStateMachine
     public void Reset() => _state.Reset();
 
     /// <summary>
-    /// The bootstrap records of a new cluster: its feature levels and whatever its directory was formatted with. Empty when the cluster
-    /// already has some. Throws <see cref="FeatureLevelException"/> for a level that this node does not support.
+    /// Returns a new cluster's bootstrap records: its feature levels and any records from formatting. Empty if the cluster is already
+    /// initialized. Throws <see cref="FeatureLevelException"/> for an unsupported level.
     /// </summary>
     public Decision<NoReply> Bootstrap() =>
         Image.Features.IsEmpty ? new MetadataDecision<NoReply>(default, BootstrapRecords.Of(_state.Defaults)) : default(NoReply);
@@ -176,7 +176,7 @@ public sealed class ClusterController : IStateMachine
     public Decision<AlterClientQuotasResponse> AlterQuotas(AlterClientQuotasRequest request) =>
         QuotaAlteration.Decide(Image.Quotas, request);
 
-    /// <summary>The commands for delegation tokens.</summary>
+    /// <summary>Returns the delegation token commands, evaluated at the given time.</summary>
     public DelegationTokens TokensAt(DateTimeOffset now) =>
         new(Image.Credentials, _state.Defaults.Config, now.ToUnixTimeMilliseconds())
         {
@@ -198,13 +198,16 @@ public sealed class ClusterController : IStateMachine
     public Decision<UpdateFeaturesResponse> UpdateFeatures(UpdateFeaturesRequest request, QuorumLevel quorum = default) =>
         new FeatureUpdate(Image, _state.Defaults, quorum).Decide(request);
 
-    /// <summary>Raises the level to <see cref="MigrationLevel.Target"/> if that is due. The caller must have checked the voters.</summary>
+    /// <summary>
+    /// Raises <c>logcluster.version</c> to <see cref="MigrationLevel.Target"/> if the cluster is eligible. The caller must have checked the
+    /// voters.
+    /// </summary>
     public Decision<bool> CompleteMigration() => MigrationLevel.Raise(Image);
 
     /// <summary>Gives a broker the next block of producer ids (KIP-730). Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<AllocateProducerIdsResponse> AllocateProducerIds(AllocateProducerIdsRequest request) =>
         ProducerIdAllocation.Decide(_state, request);
 
-    /// <summary>Appends the metadata records of a backup that the cluster lacks. Errors: STALE_BROKER_EPOCH.</summary>
+    /// <summary>Restores the metadata records that are in a backup but missing from the cluster. Errors: STALE_BROKER_EPOCH.</summary>
     public Decision<RpcResult<EmptyMessage>> RestoreMetadata(RestoreMetadataRequest request) => RestoredRecords.Decide(_state, request);
 }

@@ -161,7 +161,7 @@ internal sealed class ConfigAlteration(MetadataImage image, NodeConfig node, Own
             values.TryAdd(StoreIdSetting.Key, storeId);
     }
 
-    /// <summary>Rejects a second store id, so that the first broker wins when several adopt their stores at once.</summary>
+    /// <summary>Rejects a second object store id, so that the first broker wins when several register their stores concurrently.</summary>
     private Fault? FaultOfStoreId(string? id)
     {
         var old = image.ConfigsOf(ConfigResource.AllBrokers).GetValueOrDefault(StoreIdSetting.Key);
@@ -229,7 +229,7 @@ internal sealed class SettingsBudget
     private long _bytes;
     private int _count;
 
-    /// <summary>Adds the settings and returns null, or returns an error when they exceed the limit.</summary>
+    /// <summary>Charges settings to the request's size limit. Returns an error if the limit is exceeded; otherwise null.</summary>
     public Fault? Add(IReadOnlyCollection<ConfigRecord> settings)
     {
         var bytes =

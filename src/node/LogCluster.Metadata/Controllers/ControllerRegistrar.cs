@@ -44,7 +44,7 @@ internal static class ControllerRegistrar
         && known.Endpoints.SequenceEqual(reported.Endpoints)
         && known.Features.SequenceEqual(reported.Features);
 
-    /// <summary>Decides UnregisterController 0, so that a controller that is gone no longer holds back feature levels.</summary>
+    /// <summary>Decides UnregisterController 0, so that a removed controller no longer blocks feature upgrades.</summary>
     public static MetadataDecision<UnregisterControllerResponse> Remove(
         MetadataImage image,
         NodeId self,

@@ -9,7 +9,7 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// The state that the controller decides on: the image and its index, which come from the log, and the broker sessions, which do not.
+/// The controller's working state: the metadata image and partition index from the log, and the in-memory broker sessions.
 /// </summary>
 internal sealed class ControllerState
 {

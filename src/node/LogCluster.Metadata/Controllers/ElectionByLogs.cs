@@ -34,7 +34,9 @@ internal static class ElectionByLogs
         return new(default, records);
     }
 
-    /// <summary>Elects the replica with the best log. Null for a partition that is not in doubt, or has to wait.</summary>
+    /// <summary>
+    /// Elects the replica with the most complete log. Returns null if the partition is not in doubt, or must wait for more replicas.
+    /// </summary>
     /// <param name="waitsForAll">False at an operator's request: the best of the replicas that have reported leads.</param>
     public static PartitionChangeRecord? Elect(
         ClusterView view,
@@ -90,7 +92,7 @@ internal sealed class SurveyedLogEnds(MetadataImage surveyed, IEnumerable<Replic
     public IEnumerable<ReplicaLogEnd> Of(TopicIdPartition partition, ClusterView view) =>
         _ends[partition].Where(end => WasAsked(end.Broker, view));
 
-    /// <summary>True if the survey asked every replica that is active now.</summary>
+    /// <summary>Returns whether the survey queried all of a partition's currently active replicas.</summary>
     public bool Covers(PartitionImage partition, ClusterView view) =>
         partition.Replicas.Where(view.IsActive).All(replica => WasAsked(replica, view));
 

@@ -14,8 +14,8 @@ internal static class EligibleLeaders
     public const string MinInSyncReplicas = "min.insync.replicas";
 
     /// <summary>
-    /// The records that must accompany the feature when it is enabled: they set the value for the cluster and remove those of single
-    /// brokers.
+    /// Returns the records required to enable eligible leader replicas. They set a cluster-wide min.insync.replicas, and remove per-broker
+    /// overrides.
     /// </summary>
     public static IEnumerable<IMetadataRecord> RecordsToEnable(
         MetadataImage image,
@@ -34,7 +34,9 @@ internal static class EligibleLeaders
         }
     }
 
-    /// <summary>Checks a change of a broker's values against eligible leader replicas; null when they permit it.</summary>
+    /// <summary>
+    /// Returns an error message if a broker configuration change conflicts with eligible leader replicas; otherwise null.
+    /// </summary>
     public static string? FaultOf(MetadataImage image, ConfigResource broker, SortedDictionary<string, string> values)
     {
         if (!IsEnabled(image))
@@ -48,7 +50,10 @@ internal static class EligibleLeaders
             : null;
     }
 
-    /// <summary>The record that clears the tracked replicas of a topic, or of all topics when the value of the cluster changes.</summary>
+    /// <summary>
+    /// Builds the record that clears eligible leader replicas after a min.insync.replicas change: for one topic, or for all after a
+    /// cluster-wide change.
+    /// </summary>
     public static IMetadataRecord? RecordAfterChange(MetadataImage image, ConfigResource resource, string key)
     {
         if (key != MinInSyncReplicas || !IsEnabled(image))

@@ -16,7 +16,9 @@ internal sealed class ExchangeGraph(MetadataImage image)
             .Configs.Keys.Where(resource => image.SourceOf(resource) is not null)
             .ToLookup(resource => image.SourceOf(resource)?.Topic, resource => resource.Name, StringComparer.Ordinal);
 
-    /// <summary>Adds the new settings of a topic and returns null, or returns INVALID_CONFIG.</summary>
+    /// <summary>
+    /// Validates a topic's new settings, and adds them to the graph. Returns INVALID_CONFIG if they are invalid; otherwise null.
+    /// </summary>
     public Fault? Add(string topic, IReadOnlyDictionary<string, string> values)
     {
         var isExchange = values.ContainsKey(ExchangeSettings.TypeKey);

@@ -6,7 +6,8 @@ using LogCluster.Rules;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Features and their levels (KIP-584). Clients choose what to use by them, so the list names only supported features.
+/// Defines the cluster features and their levels (KIP-584). Only supported features are listed, because clients use the list to select
+/// their behavior.
 /// </summary>
 public static class FeatureLevels
 {
@@ -66,15 +67,19 @@ public static class FeatureLevels
     }
 
     /// <summary>
-    /// Returns the record if this node can read what follows it. Throws <see cref="FeatureLevelException"/> at a metadata.version whose
-    /// records this node may misread. Other levels count only at the end of the log, because a later record may change them.
+    /// Checks that this node can read the records that follow this record, and returns it unchanged. Throws
+    /// <see cref="FeatureLevelException"/> at a metadata.version whose records this node may misread. Other levels count only at the end of
+    /// the log, because a later record may change them.
     /// </summary>
     public static IMetadataRecord Readable(IMetadataRecord record) =>
         record is FeatureLevelRecord { Name: MetadataVersionName, FeatureLevel: > MetadataVersions.Newest } newer
             ? throw FaultOf([new(newer.Name, newer.FeatureLevel)])!
             : record;
 
-    /// <summary>The record that sets <see cref="SupportedFeatures.Own"/>. To Kafka it only repeats the metadata.version.</summary>
+    /// <summary>
+    /// Builds the record that sets the level of <see cref="SupportedFeatures.Own"/>. Kafka reads it as a repetition of the current
+    /// metadata.version.
+    /// </summary>
     internal static FeatureLevelRecord RecordOfOwn(short level, short metadataVersion) =>
         new()
         {
@@ -97,10 +102,12 @@ public static class FeatureLevels
 
     private static short HighestOf(string feature) => SupportedFeatures.All.FirstOrDefault(known => known.Name == feature).Max;
 
-    /// <summary>The levels of a new cluster whose directory specifies none.</summary>
+    /// <summary>The default feature levels of a new cluster, used if formatting specified none.</summary>
     public static IReadOnlyList<(string Name, short Level)> Finalized { get; } = DefaultsOf(MetadataVersions.Newest);
 
-    /// <summary>The levels that Kafka gives a new cluster of this metadata.version, including those at 0.</summary>
+    /// <summary>
+    /// Returns Kafka's default feature levels for a new cluster with this metadata.version, including features at level 0.
+    /// </summary>
     public static IReadOnlyList<(string Name, short Level)> DefaultsOf(short metadataVersion)
     {
         return

@@ -129,6 +129,6 @@ internal sealed class FeatureUpdate(MetadataImage image, ControllerDefaults defa
         };
 }
 
-/// <summary>The level of <see cref="FeatureLevels.KRaftVersionName"/> that the voters use. The metadata does not have it.</summary>
+/// <summary>The quorum's current level of <see cref="FeatureLevels.KRaftVersionName"/>, which the metadata image does not store.</summary>
 /// <param name="UpgradeFault">Why the quorum cannot raise that level now; null when it can.</param>
 public readonly record struct QuorumLevel(short KRaftVersion, string? UpgradeFault);

@@ -10,11 +10,14 @@ namespace LogCluster.Metadata.Controllers;
 public static class MigrationLevel
 {
     /// <summary>
-    /// The level of a migrated cluster. Every supported release has it, so it prevents no rollback. Only an operator raises it further.
+    /// The <c>logcluster.version</c> level of a cluster migrated from Kafka. Every supported release accepts this level, so rollbacks
+    /// remain possible. Only an operator raises it further.
     /// </summary>
     public const ReleaseLevel Target = ReleaseLevel.V011;
 
-    /// <summary>Returns whether the cluster is below the target, and only its voters can still prevent the raise.</summary>
+    /// <summary>
+    /// Returns whether the cluster is below the target level and eligible for the upgrade, apart from the check of its voters.
+    /// </summary>
     public static bool IsDue(MetadataImage image) =>
         image.OwnLevel == (short)ReleaseLevel.None
         && image.Brokers.Values.All(broker => ReleaseLevels.Supports(broker.Features, Target))
@@ -24,8 +27,8 @@ public static class MigrationLevel
         IsDue(image) ? new(true, [FeatureLevels.RecordOfOwn((short)Target, image.MetadataVersion)]) : new(false, []);
 
     /// <summary>
-    /// Repeats the level when LogCluster replaces Kafka on a node. Kafka omits the level from its snapshots, so this node, and any node
-    /// that fetched a snapshot from it, may have lost the level.
+    /// Returns the record that restates <c>logcluster.version</c> when LogCluster replaces Kafka on a node. Kafka omits the level from its
+    /// snapshots, so this node, and any node that fetched a snapshot from it, may have lost the level.
     /// </summary>
     /// <param name="previous">The features of the node's previous registration; null without one.</param>
     internal static IMetadataRecord[] RecordsToRepeat(

@@ -50,7 +50,7 @@ internal sealed class MutationAllowance(MutationAllowance.Account account, doubl
 
     private int DebtMs => (int)Math.Clamp(Math.Ceiling(account.FullAtMs - windowEndMs), 0, int.MaxValue);
 
-    /// <summary>Charges the partitions of one change; null if the change may be made.</summary>
+    /// <summary>Charges partition mutations to the quota. Returns an error if the quota rejects the change; otherwise null.</summary>
     public Fault? Spend(int partitions)
     {
         var isRejected = retries && DebtMs > 0;

@@ -6,8 +6,8 @@ using LogCluster.Protocol.MetadataRecords;
 namespace LogCluster.Metadata.Controllers;
 
 /// <summary>
-/// Makes the sender of a request the owner of the <see cref="RoutePermissions"/> that it adds. The other entries of a list keep their
-/// owners, so an operator who adds a binding does not lend its permissions to those of a tenant.
+/// Makes a request's sender the owner of the <see cref="RoutePermissions"/> that the request adds. Existing entries retain their owners, so
+/// a tenant's bindings never gain the permissions of an operator who edits the list.
 /// </summary>
 /// <param name="owner">Null claims nothing.</param>
 internal sealed class OwnerClaims(Caller? owner)

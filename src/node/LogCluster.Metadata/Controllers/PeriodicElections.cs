@@ -15,7 +15,7 @@ internal sealed class PeriodicElections(ControllerState state)
     /// <summary>The maximum number of elections per turn, as in Kafka.</summary>
     private static int ElectionsPerTurnMax => Knob.Of(1_000);
 
-    /// <summary>The pause after a turn that left work to do.</summary>
+    /// <summary>The delay before the next turn if elections remain.</summary>
     private const long NextTurnMs = 1;
 
     public void OnLeading(HostTimers timers)

@@ -34,7 +34,7 @@ public static class QueueResources
         ("unclean.leader.election.enable", "false"),
     ];
 
-    /// <summary>The id of the queue that owns a topic or a group; null for any other.</summary>
+    /// <summary>Returns the id of the AMQP queue that owns a topic or group; null if no queue owns it.</summary>
     public static string? QueueIdOf(ConfigResource resource, MetadataImage image) => QueueIdIn(image.ConfigsOf(resource));
 
     /// <summary>Returns the replication factor for a queue's topic: that of the topology topic, but at least the cluster default.</summary>

@@ -53,7 +53,7 @@ public static class QuotaAlteration
         return new(response, records);
     }
 
-    /// <summary>Checks the entity of an entry; null if it is valid.</summary>
+    /// <summary>Validates a quota entry's entity. Returns an error message, or null if it is valid.</summary>
     public static string? FaultOfEntity(AlterClientQuotasRequest.EntryData entry)
     {
         if (entry.Entity.Find(part => !QuotaEntity.IsType(part.EntityType)) is { } unknown)

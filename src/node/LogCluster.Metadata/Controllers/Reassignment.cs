@@ -91,7 +91,7 @@ internal sealed class Reassignment(ControllerState state)
         return null;
     }
 
-    /// <summary>The replicas without those that the current reassignment adds.</summary>
+    /// <summary>Returns a partition's replicas, excluding any that the current reassignment adds.</summary>
     private static List<NodeId> OriginalReplicas(PartitionImage partition) =>
         [.. partition.Replicas.Where(replica => !partition.AddingReplicas.Contains(replica))];
 

@@ -35,7 +35,8 @@ internal static class ReplicaAssignment
     }
 
     /// <summary>
-    /// The record of a new partition: every active replica is in sync, and the first of them leads. Null when no replica is active.
+    /// Builds the record for a new partition, with all active replicas in the ISR and the first as leader. Returns null if no replica is
+    /// active.
     /// </summary>
     public static PartitionRecord? TryCreateRecord(ClusterView view, Uuid topicId, int partition, IReadOnlyList<NodeId> replicas)
     {

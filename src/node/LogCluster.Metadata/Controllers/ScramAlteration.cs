@@ -37,7 +37,9 @@ internal static class ScramAlteration
         return new(response, records);
     }
 
-    /// <summary>Removes the tags and permissions of a deleted user, and any that a new user would inherit from a former one.</summary>
+    /// <summary>
+    /// Returns the records that remove a deleted user's tags and permissions, or leftovers that a new user of the same name would inherit.
+    /// </summary>
     private static IEnumerable<IMetadataRecord> CatalogRemovals(MetadataImage image, Change change)
     {
         var credentialCount = image.Credentials.Users.GetValueOrDefault(change.User)?.Count ?? 0;

@@ -123,7 +123,7 @@ public sealed class SystemTopic
     /// <summary>Whether retention is disabled regardless of the topic's settings, which other software may have chosen.</summary>
     public bool IgnoresRetention { get; private init; }
 
-    /// <summary>Whether a backup copies the log. For the other system topics, a backup stores the state instead.</summary>
+    /// <summary>Whether a backup copies this topic's log. Otherwise, the backup stores the topic's state instead.</summary>
     public bool IsBackedUp { get; private init; }
 
     /// <summary>The settings without which the topic would lose records.</summary>
@@ -148,13 +148,15 @@ public sealed class SystemTopic
     /// <summary>The error code for all rejected changes; null for the usual code of each operation.</summary>
     private ErrorCode? Rejection { get; init; }
 
-    /// <summary>Returns further settings for a replication factor. Null if the creator must supply all settings.</summary>
+    /// <summary>
+    /// Builds the topic's additional default settings for a given replication factor. Null if the creator must supply all settings.
+    /// </summary>
     private Func<NodeConfig, int, (string Key, string Value)[]>? DefaultSettings { get; init; }
 
     /// <summary>Explains what prevents the deletion of the named topic; null if nothing does.</summary>
     private Func<string, MetadataImage, string?> FindDependent { get; init; } = (_, _) => null;
 
-    /// <summary>Returns the row of a topic; null for an ordinary topic.</summary>
+    /// <summary>Returns the system topic definition for a name; null for an ordinary topic.</summary>
     /// <param name="node">This node's settings, for callers that run before the image contains its registration.</param>
     public static SystemTopic? Find(string? name, MetadataImage image, NodeConfig? node = null)
     {
@@ -169,8 +171,8 @@ public sealed class SystemTopic
     public static bool HasReservedPrefix(string name) => name is ['_' or '.', '_' or '.', ..];
 
     /// <summary>
-    /// Fills in what a creation request leaves to the defaults. The replication factor never grows by itself, so the controller rejects the
-    /// topic until enough brokers are registered, as in Kafka.
+    /// Fills the unspecified fields of a topic creation request with this system topic's defaults. The replication factor never grows by
+    /// itself, so the controller rejects the topic until enough brokers are registered, as in Kafka.
     /// </summary>
     /// <param name="replicasMax">Limits the default replication factor.</param>
     public void Complete(CreateTopicsRequest.CreatableTopic topic, NodeConfig config, int replicasMax = int.MaxValue)
@@ -232,7 +234,7 @@ public sealed class SystemTopic
     private static string? FindQueues(string name, MetadataImage image) =>
         QueueResources.HasQueues(image) ? $"Durable AMQP queues require {name}. Delete them first." : null;
 
-    /// <summary>Finds a row without allocating, because each produced batch is checked.</summary>
+    /// <summary>Looks up a system topic by name. It allocates nothing, because it runs for every produced batch.</summary>
     private static SystemTopic? RowOf(string? name)
     {
         foreach (var row in Table)

@@ -114,7 +114,7 @@ internal static class BrokerChanges
             _ => brokers,
         };
 
-    /// <summary>Copies a listener of a request without its unknown tags, which must not get into the metadata log.</summary>
+    /// <summary>Copies a listener from a request, omitting unknown tagged fields, which must not enter the metadata log.</summary>
     public static Shared.Listener Copy(Shared.Listener listener) => BrokerEndpoint.From(listener).ToWire();
 
     public static Shared.Feature Copy(Shared.Feature feature) =>

@@ -3,7 +3,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Metadata.Images;
 
-/// <summary>Ids that do not name a particular log directory (KIP-858).</summary>
+/// <summary>The reserved directory ids, which denote a state rather than an actual log directory (KIP-858).</summary>
 public static class DirectoryIds
 {
     private static readonly Uuid FirstFree = new(100);
@@ -11,7 +11,7 @@ public static class DirectoryIds
     /// <summary>The broker has not reported the directory of the replica yet.</summary>
     public static readonly Uuid Unassigned = Uuid.Zero;
 
-    /// <summary>The replica was in a directory that is gone, and is in none now.</summary>
+    /// <summary>The id for a replica whose log directory was lost, and which has no new directory.</summary>
     public static readonly Uuid Lost = new(1);
 
     /// <summary>The broker has not reported any directories.</summary>
@@ -19,9 +19,7 @@ public static class DirectoryIds
 
     public static bool IsReserved(Uuid id) => id < FirstFree;
 
-    /// <summary>
-    /// The directory that a broker with these online directories chooses for a new replica, as far as the controller knows.
-    /// </summary>
+    /// <summary>Returns the directory id that the controller assumes for a new replica, given the broker's online directories.</summary>
     public static Uuid DefaultOf(ImmutableArray<Uuid> online) =>
         online.Length switch
         {

@@ -43,7 +43,7 @@ public sealed record MetadataImage
     /// <summary>The finalized level of <see cref="SupportedFeatures.Own"/>, which is not among the <see cref="Features"/>.</summary>
     public short OwnLevel { get; init; }
 
-    /// <summary>The <see cref="Features"/> and the <see cref="OwnLevel"/>.</summary>
+    /// <summary>All finalized feature levels: <see cref="Features"/> plus <see cref="OwnLevel"/>.</summary>
     public IEnumerable<KeyValuePair<string, short>> AllLevels =>
         OwnLevel == 0 ? Features : Features.Append(new(SupportedFeatures.Own.Name, OwnLevel));
 
@@ -101,7 +101,7 @@ public sealed record MetadataImage
 
     public GroupConfig ConfigOfGroup(string groupId, NodeConfig node) => new(node, ConfigsOf(new(ConfigResource.GroupType, groupId)));
 
-    /// <summary>The source of an exchange; null for any resource without one.</summary>
+    /// <summary>Returns an exchange's source; null if the resource has no source.</summary>
     public ExchangeSource? SourceOf(ConfigResource resource) =>
         ExchangeSource.Parse(ConfigsOf(resource).GetValueOrDefault(ExchangeSource.Key));
 
@@ -142,7 +142,7 @@ public readonly record struct ConfigResource(sbyte Type, string Name) : ICompara
 
     public static ConfigResource Broker(string id) => new(BrokerType, id);
 
-    /// <summary>The default for every broker without a value of its own.</summary>
+    /// <summary>The resource for cluster-wide broker defaults, which apply unless a broker overrides them.</summary>
     public static ConfigResource AllBrokers { get; } = new(BrokerType, "");
 
     /// <summary>The record that sets a key of this resource, or removes the key if the value is null.</summary>
@@ -155,7 +155,7 @@ public readonly record struct ConfigResource(sbyte Type, string Name) : ICompara
             Value = value,
         };
 
-    /// <summary>The resource whose ACLs apply.</summary>
+    /// <summary>The ACL resource that protects this configuration: the topic, the group, or otherwise the cluster.</summary>
     public Resource Protected =>
         Type switch
         {

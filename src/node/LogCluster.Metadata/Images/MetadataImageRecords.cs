@@ -10,7 +10,7 @@ namespace LogCluster.Metadata.Images;
 /// </summary>
 public static class MetadataImageRecords
 {
-    /// <summary>The setting that marks a cluster as a copy of another one with the same bucket.</summary>
+    /// <summary>The setting that marks a cluster as a copy that shares the original cluster's tiered storage bucket.</summary>
     public const string CopyIdKey = "logcluster.remote.log.storage.copy.id";
 
     /// <summary>The setting that names the directory of a cluster's backup.</summary>
@@ -92,8 +92,8 @@ public static class MetadataImageRecords
     }
 
     /// <summary>
-    /// The records of an image for a cluster that is restored from copies of its disks. Every broker is fenced, so no node connects to the
-    /// addresses of the original. Every partition is in doubt, because the copies are from different moments.
+    /// Returns the snapshot records for a cluster restored from disk copies. Every broker is fenced, so that no node connects to the
+    /// original cluster. Every partition is in doubt, because the disks were copied at different times.
     /// </summary>
     public static IEnumerable<IMetadataRecord> OfRestored(MetadataImage image, Uuid copyId)
     {

@@ -10,7 +10,7 @@ public static class MetadataRecordCodec
     public static byte[] Write(IMetadataRecord record) => Write(record, MetadataVersions.Newest);
 
     /// <summary>
-    /// Writes the version that belongs to a <c>metadata.version</c>, and first clears the fields that this version lacks.
+    /// Encodes a record in the version that a <c>metadata.version</c> requires, after clearing the fields that this version lacks.
     /// </summary>
     public static byte[] Write(IMetadataRecord record, short level)
     {

@@ -30,7 +30,7 @@ public static class MetadataVersions
 
     public static string NameOf(short level) => SupportedFeatures.MetadataVersionNames[level - Oldest];
 
-    /// <summary>The level of a name such as 4.3, 4.3.1 or 4.3-IV0; null for an unknown one.</summary>
+    /// <summary>Returns the metadata.version level for a release name such as 4.3, 4.3.1 or 4.3-IV0; null if it is unknown.</summary>
     public static short? Find(string release)
     {
         var wanted = string.Join('.', release.Split('.').Take(2));

@@ -19,7 +19,9 @@ public sealed class OwnerImage
     /// <summary>Returns the owner for each topic that an exchange's or group's settings refer to. A topic may have no owner.</summary>
     public ImmutableDictionary<string, Caller> Of(ConfigResource resource) => _owners.GetValueOrDefault(resource, []);
 
-    /// <summary>Adds the owners of a record, and forgets those of topics that no setting names any more.</summary>
+    /// <summary>
+    /// Returns the image with a record's owners added. It drops the owners of topics that no setting refers to any longer.
+    /// </summary>
     /// <param name="values">All settings of the resource, after the record.</param>
     internal OwnerImage With(ConfigResource resource, ConfigRecord record, IReadOnlyDictionary<string, string> values)
     {
@@ -39,7 +41,7 @@ public sealed class OwnerImage
 
     internal OwnerImage Without(ConfigResource resource) => _owners.ContainsKey(resource) ? new(_owners.Remove(resource)) : this;
 
-    /// <summary>The record of a setting for a snapshot, with the owners of all its topics.</summary>
+    /// <summary>Builds a setting's snapshot record, including the owner of each topic that the setting refers to.</summary>
     internal ConfigRecord RecordOf(ConfigResource resource, string key, string value)
     {
         var record = resource.ToRecord(key, value);

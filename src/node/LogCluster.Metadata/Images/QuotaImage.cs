@@ -38,10 +38,10 @@ public sealed class QuotaImage
             .OrderBy(quota => quota.Entity, QuotaEntity.Order)
             .ThenBy(quota => quota.Key, StringComparer.Ordinal);
 
-    /// <summary>The quota of exactly this entity.</summary>
+    /// <summary>Returns the quota set on exactly this entity, ignoring defaults; null if there is none.</summary>
     public Quota? Find(QuotaEntity entity, string key) => _rates.TryGetValue((entity, key), out var rate) ? new(entity, key, rate) : null;
 
-    /// <summary>The most specific quota for a user with a client id (KIP-55), or for a numeric address.</summary>
+    /// <summary>Returns the most specific quota for a user and client id (KIP-55), or for an IP address; null if none applies.</summary>
     public Quota? For(QuotaEntity client, string key)
     {
         if (client.Ip is { } ip)
@@ -51,7 +51,7 @@ public sealed class QuotaImage
         Quota? OfUser(string? user) => Find(new(user, client.ClientId), key) ?? Find(new(user, Default), key) ?? Find(new(user), key);
     }
 
-    /// <summary>The limit that applies to the name of a topic, a group or a transactional id; null without one.</summary>
+    /// <summary>Returns the tenant limit for a topic name, group id or transactional id; null if none applies.</summary>
     /// <param name="key">One of <see cref="LimitKeys"/>.</param>
     public TenantLimit? LimitFor(string name, string key) =>
         !IsEmpty && Tenants.Of(name) is { } tenant && Find(new(tenant), key) is { } quota ? new(tenant, key, (long)quota.Rate) : null;

@@ -12,7 +12,7 @@ public static class ReleaseLevels
     public static string? FindObstacle(this MetadataImage image, ReleaseLevel release) =>
         image.IsFinalizedAt(release) ? null : image.FindKafkaBroker() ?? image.FindUnconvertedPermissions() ?? DescribeLevel(image);
 
-    /// <summary>Describes a registered Kafka broker, even a stopped one; null without one.</summary>
+    /// <summary>Returns a description of a registered Apache Kafka broker, running or stopped; null if there is none.</summary>
     public static string? FindKafkaBroker(this MetadataImage image) =>
         image.Brokers.Values.FirstOrDefault(broker => IsKafka(broker.Features)) is { } kafka
             ? $"broker {kafka.Id} runs Apache Kafka; migrate it to LogCluster, or remove it with logctl cluster forget {kafka.Id}"
@@ -26,7 +26,10 @@ public static class ReleaseLevels
     internal static bool IsKafka(ImmutableSortedDictionary<string, FeatureRange> features) =>
         !features.ContainsKey(SupportedFeatures.Own.Name);
 
-    /// <summary>Describes permissions that only 0.11.0 can convert, which it does when it raises the level; null without any.</summary>
+    /// <summary>
+    /// Describes the legacy permissions that only release 0.11.0 can convert, which it does when raising the release level. Null if there
+    /// are none.
+    /// </summary>
     internal static string? FindUnconvertedPermissions(this MetadataImage image) =>
         !image.IsFinalizedAt(ReleaseLevel.V011) && image.Acls.ById.Values.Any(AmqpAclNames.IsUnconvertedPermission)
             ? "the RabbitMQ permissions have an unsupported format; first convert them on LogCluster 0.11.0 with "

@@ -22,7 +22,7 @@ public static class RoutePermissions
             _ => ExchangeSettings.TargetsOf(key, value),
         };
 
-    /// <summary>The permissions that the owner of a topic in this setting needs.</summary>
+    /// <summary>Returns the permissions that a route's owner requires when this setting refers to the topic.</summary>
     /// <param name="source">The source of the exchange; null without one.</param>
     public static IEnumerable<TopicPermission> PermissionsFor(ConfigResource resource, string key, string topic, ExchangeSource? source) =>
         key switch
@@ -45,7 +45,8 @@ public static class RoutePermissions
     }
 
     /// <summary>
-    /// Whether a change makes a group copy expired records. No member has fetched those, so only the permissions of the owner protect them.
+    /// Returns whether a configuration change makes a group copy expired records to its dead-letter topic. No member has fetched those
+    /// records, so only the route owner's permissions protect them.
     /// </summary>
     internal static bool StartsCopyingExpired(GroupConfig before, GroupConfig after)
     {

@@ -14,7 +14,7 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
 {
     public const string EligibleLeaderReplicas = "eligible.leader.replicas.version";
 
-    /// <summary>A broker that the same decision unfences.</summary>
+    /// <summary>The broker that the current decision is unfencing, if any.</summary>
     private NodeId BeingUnfenced { get; init; } = NodeId.None;
 
     /// <summary>True when the cluster tracks eligible leader replicas (KIP-966).</summary>
@@ -36,7 +36,7 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
         && Image.Brokers.TryGetValue(broker, out var registered)
         && (registered.IsActive || broker == BeingUnfenced);
 
-    /// <summary>True for an active broker whose replica is in an online directory.</summary>
+    /// <summary>Returns whether a broker can lead: it is active, and its replica is in an online directory.</summary>
     public bool CanLead(NodeId broker, Uuid directory) =>
         IsActive(broker) && DirectoryIds.IsOnline(directory, Image.Brokers[broker].LogDirectories);
 
@@ -56,7 +56,7 @@ internal sealed record ClusterView(MetadataImage Image, NodeConfig Config, Immut
 
     public Election ElectionFor(TopicImage topic) => AllowsUncleanElection(topic) ? Election.Unclean : Election.Online;
 
-    /// <summary>The number of in-sync replicas that acks=all requires, limited to the number of replicas.</summary>
+    /// <summary>Returns the number of in-sync replicas that acks=all requires, capped at the replica count.</summary>
     public int MinInSyncReplicas(TopicImage topic) =>
         Math.Min(ConfigsOf(topic).MinInsyncReplicas, topic.Partitions.TryGetValue(0, out var first) ? first.Replicas.Length : int.MaxValue);
 

@@ -3,9 +3,7 @@ using LogCluster.Metadata.Images;
 
 namespace LogCluster.Metadata.Partitions;
 
-/// <summary>
-/// How the leaders of partitions differ between two images. Each list is in the order of topics and partitions, for people to read.
-/// </summary>
+/// <summary>The partition leader changes between two metadata images. Each list is sorted by topic and partition for display.</summary>
 /// <param name="Moved">Partitions with another leader, such as <c>orders-0 (1 to 2)</c>.</param>
 /// <param name="Offline">Partitions that lost their leader and have no other.</param>
 /// <param name="Online">Partitions that have a leader again.</param>

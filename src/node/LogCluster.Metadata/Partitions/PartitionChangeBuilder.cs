@@ -138,7 +138,9 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
 
     private bool CanLead(NodeId replica) => cluster.CanLead(replica, DirectoryOf(replica));
 
-    /// <summary>True for an active replica that is in sync, or eligible when the ISR is empty.</summary>
+    /// <summary>
+    /// Returns whether an active replica has all committed records: it is in the ISR, or is an eligible leader while the ISR is empty.
+    /// </summary>
     private bool IsComplete(NodeId replica) =>
         (InSyncReplicas.Contains(replica) || (InSyncReplicas.Count == 0 && _eligible.Contains(replica))) && CanLead(replica);
 
@@ -255,7 +257,7 @@ internal sealed class PartitionChangeBuilder(ClusterView cluster, TopicImage top
     private static List<int> Ids(IEnumerable<NodeId> nodes) => [.. nodes.Select(node => node.Value)];
 }
 
-/// <summary>Which replicas may become leader, the strictest rule first.</summary>
+/// <summary>The election types, which determine the replicas that may become leader. The strictest type comes first.</summary>
 internal enum Election
 {
     /// <summary>The leader stays if it can. Otherwise the first replica that has every committed record takes over.</summary>

@@ -22,8 +22,8 @@ internal sealed class PartitionSweep(ClusterView cluster, List<IMetadataRecord> 
     private static int RecordsPerTurnMax => Knob.Of(RecordsMax, min: 2);
 
     /// <summary>
-    /// Removes a broker from the ISR and from leadership, and in the same partitions all others that are being fenced. False when there is
-    /// more to do.
+    /// Removes a broker, and any other brokers being fenced, from these partitions' ISRs, and elects new leaders. Returns false if
+    /// partitions remain.
     /// </summary>
     public bool RemoveFromIsrAndElect(NodeId broker, IReadOnlyList<TopicIdPartition> partitions) =>
         Change(cluster.WithFenced(broker), partitions, (view, topic, index, partition) =>

@@ -4,10 +4,10 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.Metadata.Partitions;
 
 /// <summary>
-/// Places the replicas of new partitions (KIP-36). It takes the racks in turn, and within a rack the brokers in turn. Each partition starts
-/// one rack and one broker further on, which spreads leaders and replicas evenly. Unfenced brokers come first, and only they lead. When
-/// each of them has led once, the order is shuffled, so that the same brokers do not share partitions again and again. A broker that is
-/// shutting down, or whose directories are all cordoned, gets no replicas.
+/// Places the replicas of new partitions (KIP-36), round-robin across racks and across each rack's brokers. Each partition starts one rack
+/// and one broker later, which spreads leaders and replicas evenly. Unfenced brokers come first, and only they become leaders. After each
+/// has led once, the order is shuffled to vary which brokers share partitions. A broker that is shutting down, or whose directories are all
+/// cordoned, gets no replicas.
 /// </summary>
 internal sealed class ReplicaPlacer
 {
@@ -49,7 +49,7 @@ internal sealed class ReplicaPlacer
             : null;
     }
 
-    /// <summary>The replicas of the next partition, the leader first. The caller has checked <see cref="FaultOf"/>.</summary>
+    /// <summary>Chooses the replicas for the next partition, leader first. The caller must first check <see cref="FaultOf"/>.</summary>
     public NodeId[] Place(int factor)
     {
         Invariant.Check(FaultOf(factor) is null);
@@ -90,7 +90,9 @@ internal sealed class ReplicaPlacer
     }
 }
 
-/// <summary>The brokers of one rack. Each partition takes them in turn and starts one further on than the partition before.</summary>
+/// <summary>
+/// Selects the brokers of one rack in round-robin order. Each partition starts one broker later than the previous partition.
+/// </summary>
 internal sealed class RackBrokers
 {
     private readonly NodeId[] _unfenced;

@@ -127,7 +127,7 @@ public sealed class NodeAuthentication
         return mayLearn ? LoginOutcome.Refused : LoginOutcome.Withheld;
     }
 
-    /// <summary>Whether the configuration of some listener names this user for PLAIN.</summary>
+    /// <summary>Returns whether any listener's configuration defines this SASL/PLAIN user.</summary>
     public bool HasPlainUser(string user) => _listeners.Values.Any(listener => listener?.Sasl?.HasPlainUser(user) == true);
 
     public bool HasTls(string listener) => _listeners[listener]?.Tls is not null;

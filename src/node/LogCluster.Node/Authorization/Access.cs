@@ -182,7 +182,7 @@ public readonly struct Access
             : decision;
     }
 
-    /// <summary>Returns the ACL that denies an operation on the AMQP queue that a topic or group stores, or null.</summary>
+    /// <summary>Returns the ACL that denies an operation on the AMQP queue backed by this topic or group; null if there is none.</summary>
     private Acl? FindDenialOfQueue(AclOperation operation, Resource storage) =>
         storage.Name.EndsWith(QueueResources.NameSuffix, StringComparison.Ordinal)
         && storage.Type is ResourceType.Topic or ResourceType.Group

@@ -19,7 +19,10 @@ public static class AdvertisedHost
         return IsForwarded(connection, settings) ? "127.0.0.1" : connection.Local.Host;
     }
 
-    /// <summary>A client of a container's published port is on the host, which may have no route to the container's address.</summary>
+    /// <summary>
+    /// Returns whether a client connected through a container's published port. Such a client runs on the host, which may have no route to
+    /// the container's address.
+    /// </summary>
     private static bool IsForwarded(Connection connection, NodeSettings settings) =>
         settings.PortForwarders.Contains(connection.Remote.Host, StringComparer.Ordinal)
         && settings.Listeners.Any(spec => spec.Name == connection.Listener && !spec.NamesHost);

@@ -21,7 +21,7 @@ public sealed class ClientListeners(NodeRuntime runtime, FencingGate gate, Clien
     public ConnectionServer Open(IClientProtocol protocol, ConnectionLimits limits) =>
         _server = runtime.Serve(new Guarded(protocol, gate, quotas), limits with { Rates = quotas });
 
-    /// <summary>Serves a further protocol on the open server, with the TLS and the users of the named listener.</summary>
+    /// <summary>Opens a listener for an additional protocol, using the TLS settings and users of the named listener.</summary>
     /// <param name="clientId">The client id used for the quotas of all clients of this protocol.</param>
     public PeerAddress Listen(string name, PeerAddress address, ISessionProtocol protocol, string clientId) =>
         _server!.Listen(name, address, new GuardedSessions(protocol, clientId, gate, quotas));

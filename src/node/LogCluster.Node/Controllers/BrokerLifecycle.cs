@@ -257,7 +257,9 @@ public sealed partial class BrokerLifecycle(
             _mayStop.TrySetResult();
     }
 
-    /// <summary>Whether the heartbeats ask the controller to fence this broker. A change is sent at once. From any thread.</summary>
+    /// <summary>
+    /// Whether heartbeats ask the controller to fence this broker. A change triggers an immediate heartbeat. Thread-safe.
+    /// </summary>
     public bool WantsFence
     {
         get => _wantsFence;
@@ -268,7 +270,7 @@ public sealed partial class BrokerLifecycle(
         }
     }
 
-    /// <summary>Sends the next heartbeat at once. From any thread.</summary>
+    /// <summary>Wakes the heartbeat loop, so that it sends the next heartbeat immediately. Thread-safe.</summary>
     public void SendSoon() => _wakes.Set();
 
     public void Dispose()

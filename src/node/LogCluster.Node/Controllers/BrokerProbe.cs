@@ -25,7 +25,7 @@ internal sealed class BrokerProbe(QuorumPeers peers, RaftTransport transport, No
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// The timeout of the first connection to a broker. That connection delays nothing, so it can wait for a slow DNS server.
+    /// The timeout for the first connection to a broker. Nothing waits for that connection, so the timeout can allow for a slow DNS server.
     /// </summary>
     private static readonly TimeSpan FirstConnectTimeout = TimeSpan.FromSeconds(15);
 

@@ -41,7 +41,7 @@ public readonly record struct ClientCall(Caller Caller, string? ClientId, short 
         };
     }
 
-    /// <summary>Returns the client's address from an envelope; null if it has none of IPv4 or IPv6.</summary>
+    /// <summary>Returns the client's address from an envelope; null if it is not an IPv4 or IPv6 address.</summary>
     public static string? HostOf(EnvelopeRequest envelope) =>
         envelope.ClientHostAddress.Length is 4 or 16 ? new IPAddress(envelope.ClientHostAddress.Span).ToString() : null;
 

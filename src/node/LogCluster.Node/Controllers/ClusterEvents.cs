@@ -26,7 +26,7 @@ internal sealed partial class ClusterEvents(
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
 
     /// <summary>
-    /// How long an event waits for its commit. Without a majority nothing is committed, and a stop must not wait for that.
+    /// The maximum wait for an event's commit. Without a majority nothing is committed, and an unlimited wait would block shutdown.
     /// </summary>
     private static readonly TimeSpan CommitMax = TimeSpan.FromMilliseconds(250);
 

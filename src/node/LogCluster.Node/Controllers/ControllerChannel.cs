@@ -10,9 +10,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Node.Controllers;
 
 /// <summary>
-/// A connection to the controller on another node, for one purpose. It forwards clients' requests in Kafka's Envelope (KIP-590), and sends
-/// the broker's own as they are. Fails with <see cref="LeaderUnavailableException"/> if that node is unreachable or not the active
-/// controller.
+/// A single-purpose connection to a remote controller. It forwards client requests in an Envelope (KIP-590), and sends broker requests
+/// directly. Calls throw <see cref="LeaderUnavailableException"/> if the node is unreachable or is not the active controller.
 /// </summary>
 public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string clientId, TimeProvider time, TimeSpan attemptTimeout)
     : IDisposable
@@ -34,7 +33,9 @@ public sealed class ControllerChannel(QuorumPeers peers, IDialer dialer, string 
             _client.Disconnect(address);
     }
 
-    /// <summary>Sends a request of this broker. <paramref name="errorOf"/> returns the error of the whole response.</summary>
+    /// <summary>
+    /// Sends a request to a controller with this broker's own identity. <paramref name="errorOf"/> returns the error of the whole response.
+    /// </summary>
     public async Task<TResponse> SendAsync<TRequest, TResponse>(
         NodeId controller,
         IRequest<TRequest, TResponse> request,

@@ -185,7 +185,7 @@ public sealed class ControllerClient(
     public Task<DescribeQuorumResponse> DescribeQuorumAsync(DescribeQuorumRequest request, ClientCall call) =>
         ForwardAsync(request, call, response => response.ErrorCode, local => Task.FromResult(local.Describe(request)));
 
-    /// <summary>The metadata quorum, as its leader describes it.</summary>
+    /// <summary>Requests the state of the metadata quorum from its leader.</summary>
     /// <param name="stopping">This node, if it announces its stop.</param>
     public async Task<DescribeQuorumResponse.PartitionData> DescribeQuorumAsync(NodeId? stopping = null)
     {
@@ -302,7 +302,10 @@ public sealed class ControllerClient(
         where TResponse : IMessage<TResponse> =>
         RunOnActiveControllerAsync(here, controller => channel!.ForwardAsync(controller, request, call, errorOf));
 
-    /// <summary>Sends a request of this broker itself. <paramref name="errorOf"/> returns the error of the whole response.</summary>
+    /// <summary>
+    /// Sends a request to the active controller with this broker's own identity. <paramref name="errorOf"/> returns the error of the whole
+    /// response.
+    /// </summary>
     private Task<TResponse> SendAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,
         Func<TResponse, ErrorCode> errorOf,
@@ -369,7 +372,9 @@ public sealed class ControllerClient(
         }
     }
 
-    /// <summary>Calls <paramref name="action"/> whenever the connection to a controller on another node breaks. From any thread.</summary>
+    /// <summary>
+    /// Registers <paramref name="action"/> to be called, on any thread, whenever the connection to a remote controller breaks.
+    /// </summary>
     public void OnDisconnected(Action action) => channel?.Broken = action;
 
     /// <summary>Closes the connection. Requests that are waiting for a controller fail shortly afterwards.</summary>

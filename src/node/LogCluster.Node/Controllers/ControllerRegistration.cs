@@ -25,7 +25,7 @@ internal sealed class ControllerRegistration(
     Uuid incarnation
 )
 {
-    /// <summary>The time for a registration to appear in the log, and the pause after a rejected one.</summary>
+    /// <summary>How long to wait for a registration to appear in the log, or before retrying a rejected registration.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
     public async Task RunAsync()

@@ -17,12 +17,15 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
     private const string FileName = "duplicate-node";
 
     /// <summary>
-    /// Kafka and 0.11.0 controllers do not report their session timeout, which may exceed this node's. Twice this assumed minimum is still
-    /// below the default <c>initial.broker.registration.timeout.ms</c>.
+    /// The minimum session timeout assumed for the controller. Kafka and 0.11.0 controllers do not report their session timeout, which may
+    /// exceed this node's. Twice this assumed minimum is still below the default <c>initial.broker.registration.timeout.ms</c>.
     /// </summary>
     private const long AssumedTimeoutMsMin = 25_000;
 
-    /// <summary>The first of the consecutive rejections by one active controller. The next controller restarts all sessions.</summary>
+    /// <summary>
+    /// The controller epoch and time of the first consecutive registration rejection. It is tracked per epoch, because a new controller
+    /// restarts all sessions.
+    /// </summary>
     private (LeaderEpoch Epoch, long MonotonicMs)? _first;
 
     /// <summary>When this process started, or found that it had lost its registration; null while it is registered.</summary>
@@ -30,7 +33,9 @@ public sealed class DuplicateNodeGuard(NodeId self, IDisk disk, string directory
 
     public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with the remedy if an earlier process has written the marker.</summary>
+    /// <summary>
+    /// Prevents startup if an earlier process marked this node as a duplicate. Throws <see cref="InvalidDataException"/> with the remedy.
+    /// </summary>
     public void RefuseIfMarked()
     {
         if (disk.FileExists(Path.Combine(directory, FileName)))

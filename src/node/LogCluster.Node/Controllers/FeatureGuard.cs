@@ -13,7 +13,7 @@ internal sealed class FeatureGuard(MetadataCache metadata, OffsetMonitor applied
     /// <summary>The retry interval while the quorum has no leader, and the timeout for catching up with the metadata log.</summary>
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>True if this node has applied feature levels, and supports them. From any thread.</summary>
+    /// <summary>Whether this node has applied the cluster's feature levels and supports them. Thread-safe.</summary>
     public bool IsSatisfied => metadata.Features.Any() && Fault is null;
 
     private FeatureLevelException? Fault => FeatureLevels.FaultOf(metadata.Features);

@@ -18,7 +18,7 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
     /// <summary>The lease duration: how long this broker trusts its metadata after sending a heartbeat that received a response.</summary>
     public TimeSpan SilenceMax => silenceMax;
 
-    /// <summary>True when the controller may have made decisions about this broker that have not arrived here.</summary>
+    /// <summary>Whether this broker may have missed controller decisions about itself.</summary>
     public bool IsInDoubt => _isControllerGone || Silence > silenceMax;
 
     /// <summary>The time since this broker sent the last heartbeat that got a response.</summary>
@@ -36,7 +36,7 @@ public sealed class FencingGate(TimeProvider time, TimeSpan silenceMax)
 
     private async ValueTask WaitAsync(AsyncSignal signal, long seen) => await signal.WaitAsync(seen, silenceMax);
 
-    /// <summary>Called when this broker is unfenced for the first time, or stops before that.</summary>
+    /// <summary>Opens the gate when this broker is first unfenced, or if it stops before being unfenced.</summary>
     public void Open() => _opened.Set();
 
     /// <summary>Records that a controller responds again. Requests wait until <see cref="Confirm"/>.</summary>

@@ -42,12 +42,12 @@ public sealed class MetadataCache(
     /// <summary>The topics whose deletion records this node replayed before it published its first image.</summary>
     public ImmutableSortedSet<Uuid> TopicsDeletedBeforeStart { get; private set; } = [];
 
-    /// <summary>The feature levels of the applied log, also before the first image is published. From any thread.</summary>
+    /// <summary>The feature levels in the applied metadata log, available even before the first image is published. Thread-safe.</summary>
     public IEnumerable<KeyValuePair<string, short>> Features => _features;
 
     /// <summary>
-    /// The newest users and tokens, also before the first image is published: brokers authenticate to the controller of this node before
-    /// its own broker is registered.
+    /// The latest SCRAM users and delegation tokens. They are available before the first image, because brokers authenticate to this
+    /// controller before the local broker registers.
     /// </summary>
     public CredentialsImage Credentials => _credentials;
 
@@ -55,8 +55,7 @@ public sealed class MetadataCache(
     public Task Registered => _registered.Task;
 
     /// <summary>
-    /// Waits until this node knows a change that the controller has just made. The wait is limited: a later change may have undone this
-    /// one.
+    /// Waits until the local metadata reflects a controller change. The wait has a timeout, because a later change may have reverted it.
     /// </summary>
     public async Task WaitUntilAsync(Func<MetadataImage, bool> isKnown)
     {

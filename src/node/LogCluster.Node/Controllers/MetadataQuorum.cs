@@ -141,7 +141,7 @@ public sealed partial class MetadataQuorum : IDisposable
     /// <summary>The controller on this node; null on a node without one.</summary>
     public LocalController? LocalController { get; }
 
-    /// <summary>Whether the image has the registration that this process made for its controller.</summary>
+    /// <summary>Returns whether the image contains this process's controller registration.</summary>
     public bool IsRegisteredIn(MetadataImage image) => image.Controllers.GetValueOrDefault(Raft.Self.Id)?.IncarnationId == _incarnation;
 
     /// <summary>

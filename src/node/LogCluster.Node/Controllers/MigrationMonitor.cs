@@ -16,7 +16,9 @@ internal sealed class MigrationMonitor(StateMachineHost<ClusterController> host,
     /// <summary>The longest time between checks. Replacing an unregistered voter does not change the metadata.</summary>
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>Runs until the cluster has the level, or this controller no longer leads in this epoch.</summary>
+    /// <summary>
+    /// Monitors the migration until the cluster reaches the target level, or this controller loses leadership of the epoch.
+    /// </summary>
     public async Task RunAsync(LeaderEpoch epoch)
     {
         while (raft.IsLeader && raft.LeaderEpoch == epoch)

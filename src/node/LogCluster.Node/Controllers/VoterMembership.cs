@@ -78,8 +78,8 @@ internal sealed partial class VoterMembership(
     }
 
     /// <summary>
-    /// Completes when a committed set of at least <paramref name="count"/> voters includes this controller, or after ten seconds: a broker
-    /// is of use even if its controller cannot vote.
+    /// Waits until this controller is in a committed voter set of at least <paramref name="count"/> voters. Times out after ten seconds,
+    /// because the broker can serve clients even if its controller cannot vote.
     /// </summary>
     public async Task WaitForVotersAsync(int count, CancellationToken stop)
     {
@@ -150,8 +150,8 @@ internal sealed partial class VoterMembership(
     }
 
     /// <summary>
-    /// Removes the voter that has this node's id and another directory, once it has been silent for a fetch timeout: it was this node,
-    /// before its disk was replaced. If it continues fetching instead, it is another machine.
+    /// Removes a voter with this node's id but another directory id, after it has been silent for a fetch timeout. That voter was this node
+    /// before its disk was replaced. A voter that continues to fetch is another machine.
     /// </summary>
     private async Task ReplaceIfGoneAsync(ReplicaKey other)
     {

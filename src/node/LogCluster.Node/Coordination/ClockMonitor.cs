@@ -25,7 +25,7 @@ public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, Nod
     /// <summary>The interval between comparisons. Only drift requires them, because a clock step is detected locally.</summary>
     private const long ComparisonIntervalMs = 300_000;
 
-    /// <summary>Missing responses are reported only after this time, because the nodes of a cluster start one after another.</summary>
+    /// <summary>How long nodes may be unresponsive before that is reported, because a cluster's nodes start at different times.</summary>
     private const long SilenceMsMax = 60_000;
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
@@ -38,7 +38,10 @@ public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, Nod
     private volatile PeerSearch? _search;
     private volatile string? _problem;
 
-    /// <summary>Why deletion is suspended, as a clause; null if it is not, or only for a moment.</summary>
+    /// <summary>
+    /// A sentence fragment that explains why time-based deletion is suspended. Null if the clock is trusted, or no lasting problem has been
+    /// reported yet.
+    /// </summary>
     public string? Problem => Clock.IsTrusted ? null : _problem;
 
     private ClusterClock Clock => runtime.Clock;
@@ -66,7 +69,7 @@ public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, Nod
     /// <summary>Serves <see cref="RpcCalls.DescribeClock"/>.</summary>
     public ClockReport Describe() => new() { WallClockMs = runtime.WallClockMs, Problem = Problem };
 
-    /// <summary>Runs until the monitor is disposed.</summary>
+    /// <summary>Runs the clock comparison loop until the monitor is disposed.</summary>
     public async Task RunAsync()
     {
         var (comparedMs, trustedMs) = (MonotonicMs, MonotonicMs);

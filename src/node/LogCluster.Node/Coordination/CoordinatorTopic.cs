@@ -8,7 +8,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Coordination;
 
 /// <summary>
-/// A topic in which coordinators keep their state. It is created when the first client looks for its coordinator. Thread-safe.
+/// An internal topic that stores coordinator state. It is created when the first client looks for its coordinator. Thread-safe.
 /// </summary>
 /// <param name="reportMissing">Receives the reason when the topic cannot be created, once for each reason: clients retry.</param>
 public sealed class CoordinatorTopic(

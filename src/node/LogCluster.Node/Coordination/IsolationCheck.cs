@@ -37,7 +37,9 @@ public sealed class IsolationCheck(NodeId self, FencingGate gate, TimeSpan sessi
 
     private bool HasSession => gate.Silence <= sessionTimeout;
 
-    /// <summary>Runs until the check is disposed. It sends nothing while a controller responds to heartbeats.</summary>
+    /// <summary>
+    /// Runs the isolation check loop until this object is disposed. It sends nothing while a controller responds to heartbeats.
+    /// </summary>
     public async Task RunAsync()
     {
         while (await _stop.DelayAsync(Interval) != WaitOutcome.Closed)

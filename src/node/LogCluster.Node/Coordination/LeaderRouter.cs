@@ -30,7 +30,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
     public NodeId? LeaderOf(TopicPartition partition) =>
         replication.Image.FindTopic(partition.Topic)?.Partitions.GetValueOrDefault(partition.Partition)?.Leader;
 
-    /// <summary>The partition whose leader coordinates a key; null while the topic does not exist.</summary>
+    /// <summary>Returns the partition whose leader coordinates a key; null if the system topic does not exist yet.</summary>
     public TopicPartition? ShardOf(SystemTopic kind, string key) =>
         replication.Image.FindTopic(kind.Name) is { } topic
             ? new TopicPartition(kind.Name, KeyPartitioner.PartitionOf(key, topic.Partitions.Count))
@@ -135,7 +135,7 @@ public sealed class LeaderRouter(NodeId self, string purpose, TimeSpan timeout, 
         return clients;
     }
 
-    /// <summary>Ends all retries, and fails the requests that are in progress.</summary>
+    /// <summary>Cancels all retries, and fails the in-flight requests.</summary>
     public void Dispose()
     {
         _stop.Cancel();

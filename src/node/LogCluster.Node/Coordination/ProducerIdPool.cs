@@ -27,7 +27,7 @@ public sealed class ProducerIdPool(NodeId self, NodeReplication replication, Nod
     private readonly ConcurrentQueue<long> _ids = new();
     private volatile int _failures;
 
-    /// <summary>Set once this broker is registered.</summary>
+    /// <summary>The controller client that allocates producer id blocks; null until this broker is registered.</summary>
     public ControllerClient? Controller { get; set; }
 
     /// <summary>Returns a producer id that was never used; null if the pool is empty and no controller responds.</summary>
@@ -45,7 +45,7 @@ public sealed class ProducerIdPool(NodeId self, NodeReplication replication, Nod
         return id;
     }
 
-    /// <summary>Allocates each block before it is required. Runs until <see cref="StopPrefetching"/>.</summary>
+    /// <summary>Prefetches producer id blocks from the controller, until <see cref="StopPrefetching"/> is called.</summary>
     public async Task PrefetchAsync()
     {
         while (!_wakes.IsClosed && runtime.Failpoints.PrefetchesProducerIds)

@@ -31,7 +31,9 @@ public sealed class EndOffsets(PartitionTable partitions, LeaderRouter router, M
         return found.ToDictionary();
     }
 
-    /// <summary>Finds the first committed record at or after each position. A leader that runs Kafka finds none.</summary>
+    /// <summary>
+    /// Finds the first committed record at or after each position. Partitions led by an Apache Kafka broker return no result.
+    /// </summary>
     public async Task<Dictionary<LogPosition, FirstRecord>> FindFirstAsync(IEnumerable<LogPosition> asked)
     {
         var byPartition = asked.Distinct().OrderBy(position => position.Offset).ToLookup(position => position.Partition);

@@ -21,7 +21,7 @@ public sealed class GroupReports
 
     public async Task<ListGroupsResponse> ListAsync() => await _groups.ListGroupsAsync(new ListGroupsRequest());
 
-    /// <summary>The lag of a group by partition. It is unknown where the leader does not respond.</summary>
+    /// <summary>Returns a group's lag for each partition. The lag is unknown for partitions whose leader does not respond.</summary>
     public async Task<(ErrorCode Error, IReadOnlyList<PartitionLag> Lags)> LagAsync(string group)
     {
         if (await _sampler.SampleAsync([group], (_, _) => true) is [var sample])

@@ -191,7 +191,9 @@ public sealed class GroupSampler(
 /// </summary>
 public interface IShareProgress
 {
-    /// <summary>The states of a group that this node coordinates. Unknown partitions have <see cref="ShareState.None"/>.</summary>
+    /// <summary>
+    /// Returns the per-partition share state of a group that this node coordinates. Unknown partitions have <see cref="ShareState.None"/>.
+    /// </summary>
     /// <param name="asked">Null for all partitions that have a state.</param>
     Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked);
 }

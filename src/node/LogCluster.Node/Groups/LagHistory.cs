@@ -5,7 +5,7 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Node.Groups;
 
 /// <summary>
-/// The total lag of groups in the last three hours. Older samples are thinned out, so a group takes a few kilobytes. Thread-safe.
+/// Stores each group's total lag for the last three hours. Older data is downsampled, so a group uses a few kilobytes. Thread-safe.
 /// </summary>
 internal sealed class LagHistory
 {

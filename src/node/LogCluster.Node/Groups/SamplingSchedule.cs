@@ -16,7 +16,7 @@ internal sealed class SamplingSchedule
 
     private long _round;
 
-    /// <summary>True in the last round of each window. Since the previous such round, every group has had its turn.</summary>
+    /// <summary>Whether this is the last round of a diagnosis window, by which every group has been sampled.</summary>
     public bool IsWindowOver => _round % GroupMemory.SamplesPerWindow == 0;
 
     /// <summary>Starts a round, and returns the groups to sample and the groups to skip. Skipped groups retain their status.</summary>

@@ -11,7 +11,10 @@ namespace LogCluster.Node.Links;
 /// <param name="CallTimeout">How long a caller waits for a response.</param>
 public sealed record LinkProtocol(RpcCall<LinkFrameRequest, LinkFrameResponse> Carrier, ILinkCodec Codec, TimeSpan CallTimeout)
 {
-    /// <summary>Signals that messages to or from a peer may be lost. The flag is true if the peer was fenced or has restarted.</summary>
+    /// <summary>
+    /// Called when a link breaks, so that messages to or from the peer may have been lost. The flag is true if the peer was fenced or has
+    /// restarted.
+    /// </summary>
     public required Action<NodeId, bool> OnBreak { get; init; }
 
     /// <summary>Reports a peer that runs Kafka, once per broker epoch.</summary>
@@ -49,6 +52,6 @@ public interface ILinkHost
     /// <summary>Returns a non-negative random number.</summary>
     int NewNumber();
 
-    /// <summary>Starts work after the caller's turn, and reports its failure.</summary>
+    /// <summary>Schedules background work to run after the caller yields, and reports any failure of that work.</summary>
     void Spawn(Func<Task> work);
 }

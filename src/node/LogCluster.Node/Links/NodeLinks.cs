@@ -12,7 +12,7 @@ namespace LogCluster.Node.Links;
 /// </summary>
 public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRouter router)
 {
-    /// <summary>The kind of an entry without a message. As a response, it means that the node cannot serve the call now.</summary>
+    /// <summary>The message kind for an empty entry. In a response, it means that the node cannot currently serve the call.</summary>
     private const sbyte NoKind = -1;
 
     private readonly Dictionary<Type, Action<Incoming>> _handlers = [];
@@ -28,7 +28,7 @@ public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRoute
         where TRequest : IMessage
         where TResponse : IMessage? => Handle<TRequest, TResponse>((request, _) => serve(request));
 
-    /// <summary>Registers the handler of a call that depends on the calling node.</summary>
+    /// <summary>Registers a call handler that also receives the calling node's id.</summary>
     public void Handle<TRequest, TResponse>(Func<TRequest, NodeId, Task<TResponse>> serve)
         where TRequest : IMessage
         where TResponse : IMessage? =>
@@ -95,8 +95,8 @@ public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRoute
     }
 
     /// <summary>
-    /// Completes when none of the links to these nodes is backed up. The caller sends its bodies without another wait, so that the copies
-    /// for many queues and consumers never exist at once. The wait ends with a break, too.
+    /// Waits until no link to these nodes has a full send queue; a broken link also ends the wait. The caller must then send without
+    /// waiting again, so that message copies for many queues and consumers never accumulate.
     /// </summary>
     public async ValueTask WaitForRoomAsync(Func<NodeId, bool> isReceiver)
     {

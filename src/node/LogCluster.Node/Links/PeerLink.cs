@@ -35,14 +35,14 @@ internal sealed class PeerLink(NodeId peer, NodeLinks links, LinkProtocol protoc
     private long _sequence;
     private bool _isRunning;
 
-    /// <summary>The stream of the peer, with the sequence of its next frame; null until it has sent one.</summary>
+    /// <summary>The peer's current stream and the next expected frame sequence; null until the first frame arrives.</summary>
     private ((long BrokerEpoch, int Generation) Stream, long Sequence)? _expected;
 
     /// <summary>The latest broker epochs at which the peer was found to run Kafka and LogCluster, respectively; -1 for none.</summary>
     private long _kafkaEpoch = -1;
     private long _logClusterEpoch = -1;
 
-    /// <summary>Counts the encoded messages that wait for a frame.</summary>
+    /// <summary>The memory budget for encoded messages in the send queue.</summary>
     public MemoryBudget Backlog { get; } = new("link", Knob.Of(4 << 20, min: 16 << 10, name: "LinkBacklogBytes"));
 
     /// <summary>Whether the peer is known to run Kafka. False until the first message to the peer triggers the check.</summary>

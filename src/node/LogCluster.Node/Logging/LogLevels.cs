@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Node.Logging;
 
-/// <summary>The areas of a node's log. Each has a logger of that name, in lower case.</summary>
+/// <summary>The subsystems by which log messages are grouped. Each has a logger with its name in lower case.</summary>
 public enum LogArea
 {
     Node,

@@ -16,7 +16,7 @@ public static class LogLine
             $"{LogLevels.NameOf(level), -5} [{area}{(id.Id == 0 ? "" : $" {id.Id}")}] {Printable(message)}"
         );
 
-    /// <summary>The name of an event in <see cref="Core.EventIds"/>.</summary>
+    /// <summary>Returns the name under which <see cref="Core.EventIds"/> lists an event.</summary>
     public static string NameOf(EventId id) =>
         id.Name is not { } name ? ""
         : name.StartsWith(MethodPrefix, StringComparison.Ordinal) ? name[MethodPrefix.Length..]
@@ -34,7 +34,7 @@ public static class LogLine
     }
 }
 
-/// <summary>A time span in a log line: milliseconds as a number, and a short text for people.</summary>
+/// <summary>A duration for log messages, available as milliseconds and as short human-readable text.</summary>
 public readonly record struct Duration(TimeSpan Value)
 {
     public long Ms => (long)Value.TotalMilliseconds;
@@ -46,7 +46,7 @@ public readonly record struct Duration(TimeSpan Value)
         : string.Create(CultureInfo.InvariantCulture, $"{Value.TotalHours:0} h");
 }
 
-/// <summary>The partitions of an event: their number, and a text that names the first few.</summary>
+/// <summary>A partition list for log messages: the partition count, and text that names the first few partitions.</summary>
 public readonly record struct PartitionList(int Count, string Text)
 {
     private const int NamedMax = 3;

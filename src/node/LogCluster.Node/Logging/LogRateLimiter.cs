@@ -14,7 +14,7 @@ internal sealed class LogRateLimiter<TLine>(int ownersMax, int linesMax, TimePro
     private SortedDictionary<string, Usage> _owners = new(StringComparer.Ordinal);
     private ITimer? _end;
 
-    /// <summary>Counts a line. True if the caller should log it.</summary>
+    /// <summary>Counts a log line against its owner's rate limit. Returns true if the caller should log the line.</summary>
     public bool TryTake(string owner, TLine line)
     {
         lock (_lock)

@@ -30,7 +30,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
     private readonly CancellationTokenSource _stop = new();
     private readonly ILogger _logger = runtime.Logging.Of(LogArea.Storage);
 
-    /// <summary>Advances when the settings change or a compaction ends.</summary>
+    /// <summary>Wakes the cleaner loop when the settings change or a compaction finishes.</summary>
     private readonly AsyncSignal _wakes = new(runtime.Time);
 
     /// <summary>The running compactions. Only the cleaner loop accesses this list.</summary>
@@ -133,9 +133,7 @@ public sealed partial class LogCleaner(PartitionTable partitions, LiveConfig liv
         return null;
     }
 
-    /// <summary>
-    /// Returns the part of a log that is due for compaction. Null if the log needs no compaction, or cannot have one now.
-    /// </summary>
+    /// <summary>Returns the log range that is due for compaction; null if compaction is unnecessary or currently impossible.</summary>
     private CompactionRange? DueRangeOf(Partition partition, long wallClockMs) =>
         partition is { Log.Config.Compacts: true, IsClosed: false, IsOffline: false }
         && !_busy.Contains(partition)

@@ -79,7 +79,7 @@ public sealed partial class LogMaintenance : IDisposable
     public void Start(BackgroundLoops loops) => _loop = loops.RunAsync("log maintenance", RunAsync);
 
     /// <summary>
-    /// Ends the loop, and writes the high watermarks so that the next start begins with them. Does nothing if it never started.
+    /// Stops the maintenance loop, and checkpoints the high watermarks for the next startup. Does nothing if the loop never started.
     /// </summary>
     public Task StopAsync()
     {
@@ -143,7 +143,7 @@ public sealed partial class LogMaintenance : IDisposable
     }
 
     /// <summary>
-    /// Returns the directories whose disk is full. The check also fails a directory that is no longer the one that the node locked.
+    /// Returns the log directories whose disk is full. Also takes a directory offline if its path no longer refers to the locked directory.
     /// </summary>
     private List<LogDirectory> FindFull() =>
         [.. _directories.Online.Where(directory => !directory.HasFreeSpace && directory.Fault is null)];
@@ -267,7 +267,7 @@ public sealed partial class LogMaintenance : IDisposable
     )]
     private partial void LogMaintenanceFailed(IOException exception, string unit, string reason);
 
-    /// <summary>A file that is written when it is stale and its interval is over, or at once when that is urgent.</summary>
+    /// <summary>Schedules the writes of a checkpoint file: at most once per interval while it is stale, or immediately if urgent.</summary>
     private sealed class Checkpoint(TimeSpan interval, Action write)
     {
         private long? _lastMs;

@@ -11,13 +11,16 @@ namespace LogCluster.Node.Partitions;
 /// </summary>
 internal sealed class PartitionMaintenance(Partition partition, ClusterClock clock, RetentionRounds retentionRounds, long monotonicMs)
 {
-    /// <summary>The shortest time between two flushes by age.</summary>
+    /// <summary>The minimum interval between time-based flushes.</summary>
     private const long FlushIntervalMs = 1_000;
 
     /// <summary>The interval between attempts to delete files that are still being read.</summary>
     private const long UnlinkIntervalMs = 5_000;
 
-    /// <summary>The time between retention attempts while the clock is not trusted. They enforce only sizes and trims.</summary>
+    /// <summary>
+    /// The interval between retention checks while the clock is untrusted. These checks enforce only size limits and explicit record
+    /// deletions.
+    /// </summary>
     private const long SuspendedIntervalMs = 1_000;
 
     private const long ProducersIntervalMs = 600_000;
@@ -96,7 +99,9 @@ internal sealed class PartitionMaintenance(Partition partition, ClusterClock clo
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct RetentionRounds(long FirstMs, long IntervalMs)
 {
-    /// <summary>The first round that begins at <paramref name="timeMs"/> or later; both on the monotonic clock.</summary>
+    /// <summary>
+    /// Returns the start of the first retention round at or after <paramref name="timeMs"/>. Both times use the monotonic clock.
+    /// </summary>
     public long AtOrAfter(long timeMs) =>
         timeMs <= FirstMs ? FirstMs : FirstMs + ((timeMs - FirstMs + IntervalMs - 1) / IntervalMs * IntervalMs);
 }

@@ -30,7 +30,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     private readonly SortedDictionary<Uuid, List<int>> _indexes = [];
 
     /// <summary>
-    /// Replicas whose log could not be opened, or may be in a log directory that could not. No new log is created for them.
+    /// The replicas whose log failed to open, or may be in a log directory that failed to open. No new log is created for them.
     /// </summary>
     private readonly ConcurrentDictionary<(Uuid TopicId, int Partition), bool> _unavailable = new();
 
@@ -58,23 +58,25 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     public LogDirectorySet Directories => directories;
 
     /// <summary>
-    /// Called under the lock for a partition whose log is not in the directory that the metadata names, with the id of its directory.
+    /// Called under the lock when a partition's log directory differs from the metadata. Receives the actual directory id.
     /// </summary>
     public Action<Partition, Uuid>? Misplaced { get; set; }
 
     /// <summary>Called under the lock for each partition whose role may have changed, and for each that was closed.</summary>
     public Action<Partition>? RoleChanged { get; set; }
 
-    /// <summary>Called under the lock for each partition that this node leads when its ISR changed, with the ISR before.</summary>
+    /// <summary>Called under the lock when the ISR of a locally led partition changes. Receives the previous ISR.</summary>
     public Action<Partition, ImmutableArray<NodeId>>? IsrChanged { get; set; }
 
     /// <summary>Called when a change to a partition fails. Changes to the other partitions continue.</summary>
     public Action<TopicPartition, Exception>? Failed { get; set; }
 
-    /// <summary>Called under the lock when an outdated log of the partition was found here, which is now kept under another name.</summary>
+    /// <summary>Called under the lock after a partition's outdated log was renamed to preserve its files.</summary>
     public Action<TopicPartition>? SetAside { get; set; }
 
-    /// <summary>Called with a partition that stays offline, and the id of the missing directory that had its only replica.</summary>
+    /// <summary>
+    /// Called when a partition stays offline because its only replica's directory is missing. Receives that directory's id.
+    /// </summary>
     public Action<TopicPartition, Uuid>? DirectoryMissing { get; init; }
 
     private long WallClockMs => context.Time.WallClockMs();
@@ -89,7 +91,9 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     public Partition? Find(string topic, int partition) =>
         _byName.TryGetValue(new TopicPartition(topic, partition), out var found) ? found : null;
 
-    /// <summary>Applies the topics that changed; all topics when the dynamic configuration of this node changed.</summary>
+    /// <summary>
+    /// Updates the local partitions of the changed topics, or of all topics if this node's dynamic configuration changed.
+    /// </summary>
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         lock (_changes)
@@ -182,8 +186,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     }
 
     /// <summary>
-    /// Chooses the directory for a replica that is not here yet. If the replica comes to this node, its log is created in the log directory
-    /// with this id. Lasts as long as the topic, or until the node stops.
+    /// Sets the log directory in which to create a replica if it is later assigned to this node. The preference lasts until the topic is
+    /// deleted or the node stops.
     /// </summary>
     public void PreferDirectory(TopicPartition partition, Uuid directory)
     {
@@ -230,7 +234,7 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     private PartitionSettings SettingsOf(TopicImage topic) =>
         TopicSettings.From(topic, _image, config.Current, context.Self, ruleOf, _durable);
 
-    /// <summary>Changes one partition. A failure is reported, and does not stop the others.</summary>
+    /// <summary>Applies a change to one partition. A failure is reported, and does not affect other partitions.</summary>
     private bool TryChange(TopicPartition name, Action change)
     {
         try
@@ -392,8 +396,8 @@ public sealed class PartitionTable(LiveConfig config, LogDirectorySet directorie
     }
 
     /// <summary>
-    /// True when the damaged log was set aside, to be copied again from the leader. A replica in the ISR keeps its log, because others may
-    /// rely on it. So does one whose file the system refused to open: it may open at the next start.
+    /// Marks a corrupt log as a stray so that it is recopied from the leader, and returns whether it did. An ISR member retains its log,
+    /// because other replicas may rely on it. A log with an I/O error is also retained, because it may open at the next startup.
     /// </summary>
     private bool TryReplace(TopicPartition name, PartitionImage placed, Exception reason)
     {

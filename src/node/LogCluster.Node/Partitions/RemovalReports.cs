@@ -18,7 +18,7 @@ public sealed partial class RemovalReports(TimeProvider time, ILogger logger, Me
             + "time, size, request, leader, compaction, internal cleanup, or freeing disk space from acknowledged queue messages."
     );
 
-    /// <summary>Reports what the partition has removed since the last call.</summary>
+    /// <summary>Logs and counts the records removed from a partition since the last call.</summary>
     internal void Report(Partition partition)
     {
         foreach (var removal in partition.Log.Retention.Removals.Take(time.WallClockMs()))

@@ -34,7 +34,7 @@ public sealed record KnownAddresses(IReadOnlyList<string> Own, IReadOnlyList<str
 
     public static string Name(string host, int port) => new PeerAddress(host, port).ToString();
 
-    /// <summary>Reads the addresses that this node last knew; null if the file is missing or damaged.</summary>
+    /// <summary>Reads the addresses stored at the last startup; null if the file is missing or corrupt.</summary>
     public static KnownAddresses? Read(IDisk disk, string directory) =>
         disk.TryReadHint(Path.Combine(directory, FileName))?.Split('\n') is [var own, var controllers, ""]
             ? new KnownAddresses(ConfigDefinition.SplitList(own), ConfigDefinition.SplitList(controllers))

@@ -23,7 +23,7 @@ internal sealed class RaftTransport(RaftWire wire, QuorumPeers peers, QuorumSett
     private readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(settings.Timers.RequestTimeoutMs);
     private readonly ConcurrentDictionary<NodeId, bool> _silent = new();
 
-    /// <summary>Called for responses to votes and fetches, with the sender's address and the error of the whole response.</summary>
+    /// <summary>Called for each vote or fetch response, with the sender's address and the top-level error code.</summary>
     public Action<PeerAddress, ErrorCode>? Answered { get; set; }
 
     /// <summary>True if the last request to this node got no response.</summary>
@@ -149,10 +149,10 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
     /// <summary>Returns the current voter set. Set after the log is opened.</summary>
     public Func<VoterSet> Voters { get; set; } = settings.StaticVoterSet;
 
-    /// <summary>The listener that this node dials. The others may have another security protocol.</summary>
+    /// <summary>The controller listener that this node connects to. Other listeners may use a different security protocol.</summary>
     public string? DialedListener => settings.ListenerNames is [var first, ..] ? first : null;
 
-    /// <summary>Where this node reaches a controller; null if that is unknown.</summary>
+    /// <summary>Returns the address at which this node connects to a controller; null if it is unknown.</summary>
     public PeerAddress? AddressOf(NodeId node) =>
         EndpointOf(node, DialedListener)
         ?? (
@@ -161,7 +161,7 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
                 : settings.ListenerNames.Select(name => EndpointOf(node, name)).FirstOrDefault(address => address is not null)
         );
 
-    /// <summary>Where the clients of a listener reach a controller; null if that is unknown.</summary>
+    /// <summary>Returns a controller's address on the given listener; null if it is unknown.</summary>
     public PeerAddress? AddressOf(NodeId node, string listener) =>
         listener == DialedListener ? AddressOf(node) : EndpointOf(node, listener);
 
@@ -179,7 +179,7 @@ public sealed class QuorumPeers(QuorumSettings settings, NodeId self, Random ran
             _learned[node] = new PeerAddress(host, port);
     }
 
-    /// <summary>The bootstrap servers and the other voters.</summary>
+    /// <summary>Returns the addresses of the bootstrap servers and the other voters.</summary>
     public IReadOnlyList<PeerAddress> OtherControllers() =>
         [
             .. settings.BootstrapServers,

@@ -336,7 +336,7 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
         };
     }
 
-    /// <summary>Requests a part of a snapshot (KIP-630).</summary>
+    /// <summary>Builds the FetchSnapshot request for one snapshot chunk (KIP-630).</summary>
     public FetchSnapshotRequest ToWire(LeaderEpoch epoch, OffsetAndEpoch snapshot, long position, int bytesMax) =>
         new()
         {
@@ -378,7 +378,7 @@ public sealed class RaftWire(string clusterId, ReplicaKey self, IReadOnlyList<Vo
         );
     }
 
-    /// <summary>The part of a response for the metadata log. Throws if the whole request failed or that part is missing.</summary>
+    /// <summary>Extracts the metadata partition's result from a response. Throws if the request failed or the result is missing.</summary>
     private static TPartition Only<TPartition>(ErrorCode error, IEnumerable<TPartition> partitions)
         where TPartition : class =>
         error == ErrorCode.None && partitions.FirstOrDefault() is { } only

@@ -14,7 +14,7 @@ namespace LogCluster.Node.Quorum;
 /// <param name="self">This node as a voter.</param>
 public sealed class VoterAdministration(RaftDriver raft, RaftWire wire, Voter self, TimeProvider time)
 {
-    /// <summary>The timeout of requests that name none.</summary>
+    /// <summary>The timeout for requests that do not specify their own.</summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(30);
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);

@@ -57,7 +57,7 @@ public sealed class ClientQuotas : IConnectionRates
 
     internal TimeProvider Time { get; }
 
-    /// <summary>The length of one sample of a rate: <c>quota.window.size.seconds</c>.</summary>
+    /// <summary>The length of one quota sample window in milliseconds (<c>quota.window.size.seconds</c>).</summary>
     internal long SampleMs { get; }
 
     private long MonotonicMs => Time.MonotonicMs();
@@ -170,7 +170,7 @@ public sealed class ClientQuotas : IConnectionRates
             Pause(client, limit.Key, Charge(limit, client.Entity, bytes));
     }
 
-    /// <summary>Mutes the client's connection: it starts no further request for that time (KIP-219).</summary>
+    /// <summary>Mutes the client's connection, so that no further request starts during the throttle time (KIP-219).</summary>
     internal void Pause(in Client client, string key, double pauseMs)
     {
         if (pauseMs < 1)

@@ -4,7 +4,8 @@ using LogCluster.Core.Security;
 namespace LogCluster.Node.Quotas;
 
 /// <summary>
-/// How often and how long quotas slow clients down. No label names a client, since clients choose their ids. Thread-safe.
+/// Metrics for the frequency and duration of quota throttling. They have no client label, because clients choose their own ids.
+/// Thread-safe.
 /// </summary>
 public sealed class QuotaMetrics
 {

@@ -42,7 +42,7 @@ public sealed class RequestUsage
             _quotas.Charge(quota, _client.Entity, work.Ticks);
     }
 
-    /// <summary>Returns how many ms the client must pause after the response, for all its quotas.</summary>
+    /// <summary>Returns the throttle time in milliseconds that applies after this response, across all of the client's quotas.</summary>
     /// <param name="mutationPauseMs">The pause that the controller demands for the partitions that the request created or deleted.</param>
     public int Complete(int mutationPauseMs)
     {

@@ -14,7 +14,10 @@ public sealed class DeletionService(RecordContext node)
 {
     private const long NoOffset = -1;
 
-    /// <summary>Begins to raise the log start offsets. Returns a task for each partition, which waits for its live replicas.</summary>
+    /// <summary>
+    /// Starts deleting records by advancing the log start offsets. Returns one task per partition, which waits for the live replicas to
+    /// follow.
+    /// </summary>
     /// <param name="partitions">The offset -1 stands for the high watermark.</param>
     public List<Task<(ErrorCode Error, long LowWatermark)>> Delete(
         in Client client,

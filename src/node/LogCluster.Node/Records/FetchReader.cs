@@ -204,12 +204,14 @@ internal sealed class FetchReader(RecordContext node, ReplicaPolicy replicas, Cl
         }
     }
 
-    /// <summary>True if a replica's fetch that found nothing would find nothing again.</summary>
+    /// <summary>Returns whether repeating a follower's empty fetch would still return no data.</summary>
     public bool IsUnchangedSince(FetchRound round) =>
         IsReplica && round.TotalBytes == 0 && round.Reads.TrueForAll(one => one.Partition!.Reading.IsUnchangedSince(one.Read));
 }
 
-/// <summary>One pass over the partitions of a fetch. Disposing it releases the slices that no response took.</summary>
+/// <summary>
+/// The results of one read pass over a fetch's partitions. Disposing releases any log slices that were not transferred to a response.
+/// </summary>
 public sealed class FetchRound(int targets) : IDisposable
 {
     private bool _taken;

@@ -30,7 +30,8 @@ public sealed class FetchService(RecordContext node, ReplicaPolicy replicas, int
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Reads the targets, and waits for more as the options say. Errors are results of single partitions. The caller disposes the round.
+    /// Reads the requested partitions, and waits for more data as the options allow. Errors are reported per partition. The caller disposes
+    /// the result.
     /// </summary>
     public async ValueTask<FetchRound> FetchAsync(Client client, FetchOptions options, FetchTargets targets)
     {

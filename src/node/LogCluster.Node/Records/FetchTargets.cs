@@ -215,7 +215,7 @@ public sealed class FetchTarget(FetchTargets owner, FetchKey key, FetchPosition 
     private readonly record struct Watch(OffsetMonitor? Monitor, long Offset, IDisposable? Registration);
 }
 
-/// <summary>Where a client wants to read a partition, and how much.</summary>
+/// <summary>The position and byte limit that a client requests for one partition.</summary>
 /// <param name="CurrentEpoch">The leader epoch that the client knows; a fetch with another one is refused (KIP-320).</param>
 /// <param name="LastFetchedEpoch">The epoch of the reader's last record, by which the leader finds a divergence (KIP-595).</param>
 /// <param name="LogStartOffset">The log start offset of a replica.</param>

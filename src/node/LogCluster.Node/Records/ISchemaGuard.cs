@@ -10,7 +10,7 @@ public interface ISchemaGuard
     /// <param name="producer">The caller whose permissions select the usable subjects; null for the cluster itself.</param>
     ISchemaCheck CheckFor(string topic, SchemaDemand demand, Caller? producer);
 
-    /// <summary>Reads all schemas that were registered before this call. False if that is not possible now.</summary>
+    /// <summary>Loads all schemas registered before this call. Returns false if they cannot currently be read.</summary>
     Task<bool> TryRefreshAsync();
 
     /// <summary>Runs expensive work with limited concurrency. Each user runs one work item at a time, and users take turns.</summary>
@@ -23,6 +23,8 @@ public interface ISchemaCheck : IBatchCondition
     /// <summary>Whether the check rejected a schema id that refreshed schemas might allow.</summary>
     bool HasMissed { get; }
 
-    /// <summary>Whether the check has used up its turn. Its error is then provisional, and the next call resumes at that record.</summary>
+    /// <summary>
+    /// Whether validation has paused to let other work run. Its error is then provisional, and the next call resumes at that record.
+    /// </summary>
     bool IsPaused { get; }
 }

@@ -64,7 +64,7 @@ public sealed class InternalConsumer(PartitionTable partitions, LeaderRouter rou
     internal bool LeadsWithoutLease(TopicPartition source) =>
         partitions.Find(source.Topic, source.Partition) is { IsLeader: true, HasLeaderLease: false };
 
-    /// <summary>Where a leader epoch ends in the log; null if the leader does not respond.</summary>
+    /// <summary>Queries the partition leader for a leader epoch's end offset; null if the leader does not respond.</summary>
     private Task<OffsetAndEpoch?> FindEndAsync(TopicPartition source, LeaderEpoch epoch) =>
         router.CallAsync(
             source,

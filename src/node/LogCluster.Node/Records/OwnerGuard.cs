@@ -23,13 +23,13 @@ public sealed class OwnerGuard(RecordContext node)
     public int BytesMax(Sender? owner, string key) =>
         node.Quotas.BytesPerSample(owner is null ? null : node.Quotas.QuotaOf(owner.Value, key));
 
-    /// <summary>Counts bytes as if the owner had produced them, and returns how many ms it would have to pause.</summary>
+    /// <summary>Charges bytes to the owner's produce quota, and returns the throttle time in milliseconds.</summary>
     public int ChargeProduced(Sender? owner, long bytes) =>
         owner is { } sender && node.Quotas.QuotaOf(sender, QuotaKeys.Produce) is { } quota
             ? int.CreateSaturating(node.Quotas.Charge(quota, sender.Entity, bytes))
             : 0;
 
-    /// <summary>Completes when the owner's quota covers bytes that were read for it, or when the work is abandoned.</summary>
+    /// <summary>Charges bytes to the owner's fetch quota, and waits until the quota allows them or the work is abandoned.</summary>
     public ValueTask PayFetchedAsync(Sender? owner, long bytes, Func<bool> isAbandoned) =>
         owner is null || bytes == 0 ? default : node.Quotas.PayAsync(owner.Value, QuotaKeys.Consume, bytes, isAbandoned);
 }

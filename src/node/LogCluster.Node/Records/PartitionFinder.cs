@@ -7,9 +7,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Records;
 
-/// <summary>
-/// Finds the partition that a client names on this node, or the error that tells the client where else to look. Thread-safe.
-/// </summary>
+/// <summary>Finds the local replica of a requested partition, or the error to return if there is none. Thread-safe.</summary>
 public sealed class PartitionFinder(NodeId self, PartitionTable partitions, MetadataCache metadata)
 {
     /// <summary>The number of registered brokers.</summary>
@@ -44,7 +42,7 @@ public sealed class PartitionFinder(NodeId self, PartitionTable partitions, Meta
     }
 }
 
-/// <summary>A topic as a client names it: by its name, or by its id (KIP-516).</summary>
+/// <summary>A topic reference in a client request, by name or by id (KIP-516).</summary>
 public readonly record struct TopicKey(Uuid Id, string Name, bool IsById)
 {
     public static TopicKey Named(string name) => new(Uuid.Zero, name, IsById: false);

@@ -308,10 +308,10 @@ public sealed record ProduceCall(List<ProducedBatch> Batches, short Acks, string
 
     internal long StartedAt { get; set; }
 
-    /// <summary>Whether the node could read the newest schemas for this call; null until it has tried.</summary>
+    /// <summary>Whether the schema refresh for this call succeeded; null if no refresh has been attempted.</summary>
     internal bool? HasFreshSchemas { get; set; }
 
-    /// <summary>The batches that are appended, but may not be acknowledged yet.</summary>
+    /// <summary>The appended batches that cannot be acknowledged yet.</summary>
     internal List<(Partition Partition, ProducedBatch Batch)>? Pending { get; set; }
 }
 

@@ -35,7 +35,7 @@ internal sealed class ProducedTransaction
     public bool MustVerify { get; private set; }
 
     /// <summary>
-    /// Finds the transaction of a call. Null for a call without transactional batches. Leaves out the batches that are refused already.
+    /// Finds the transaction of a produce call, ignoring batches that are already rejected. Returns null if no batch is transactional.
     /// </summary>
     public static ProducedTransaction? Find(ProduceCall call, PartitionFinder partitions, LiveConfig config)
     {

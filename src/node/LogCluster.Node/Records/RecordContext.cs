@@ -25,7 +25,9 @@ public sealed record RecordContext(
 {
     public NodeFailpoints Failpoints { get; init; } = NodeFailpoints.None;
 
-    /// <summary>Checks by the current ACLs whether the client may do this to the topic; null if it may. A denial is audited.</summary>
+    /// <summary>
+    /// Authorizes a client's topic operation against the current ACLs. Returns null if it is allowed, and audits a denial.
+    /// </summary>
     public Fault? CheckAccess(in Client client, AclOperation operation, in TopicKey topic) =>
         Authorizer.AccessOf(client).CheckTopic(operation, topic.IsById, topic.Id, topic.Name);
 

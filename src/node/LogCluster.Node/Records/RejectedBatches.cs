@@ -18,7 +18,9 @@ internal sealed class RejectedBatches(TimeProvider time)
     /// </summary>
     private const long RetentionMs = 30_000;
 
-    /// <summary>After this many new entries, only the newest this many are retained. That limits the table to a few megabytes.</summary>
+    /// <summary>
+    /// The number of insertions between evictions, and of newest entries that an eviction retains. It limits the table to a few megabytes.
+    /// </summary>
     private const int EvictionCount = 10_000;
 
     private readonly ConcurrentDictionary<Key, Rejection> _rejections = new();

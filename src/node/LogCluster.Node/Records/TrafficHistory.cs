@@ -4,8 +4,8 @@ using LogCluster.Protocol;
 namespace LogCluster.Node.Records;
 
 /// <summary>
-/// The traffic of this broker's clients in the last three hours, for charts that need no Prometheus. It has no timer. Thread-safe: a
-/// request only adds to counters, and the lock is taken once in a period.
+/// Records this broker's client traffic for the last three hours, for charts that work without Prometheus. It uses no timer. Thread-safe:
+/// requests only increment counters, and the lock is taken once per period.
 /// </summary>
 public sealed class TrafficHistory(TimeProvider time)
 {

@@ -6,7 +6,7 @@ using LogCluster.Storage;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Replaces the damaged segments of a follower's log by the same records of its leader. Used by one caller at a time; disposing it ends a
+/// Repairs a follower's corrupt segments with records from its leader. Only one caller may use it at a time. Disposing aborts a running
 /// repair.
 /// </summary>
 internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSettings settings, IDialer dialer, TimeProvider time)
@@ -22,7 +22,7 @@ internal sealed class DamageRepair(NodeId self, ImageBrokers brokers, FetcherSet
 
     private long WallClockMs => time.WallClockMs();
 
-    /// <summary>Repairs all damage that is known now.</summary>
+    /// <summary>Repairs all currently known corruption in a partition's log.</summary>
     public async Task<RepairOutcome> RunAsync(Partition partition)
     {
         try

@@ -26,7 +26,7 @@ public sealed partial class DirectoryMoves(
     /// <summary>The polling interval for moves that are nearly complete or blocked.</summary>
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The time until a new directory that the controller did not store is reported again.</summary>
+    /// <summary>The retry interval for a directory assignment that the controller has not stored.</summary>
     private static readonly TimeSpan AssignmentInterval = TimeSpan.FromSeconds(5);
 
     private readonly AsyncSignal _wakes = new(time);
@@ -56,7 +56,9 @@ public sealed partial class DirectoryMoves(
         _wakes.Set();
     }
 
-    /// <summary>Corrects the metadata, which may already name the target of a cancelled move.</summary>
+    /// <summary>
+    /// Reports a replica's current directory to the controller, because the metadata may name the target of a cancelled move.
+    /// </summary>
     private void AssignCurrent(Partition partition) => Assign(partition, directories.Of(partition.Log));
 
     private void Assign(Partition partition, LogDirectory directory) =>

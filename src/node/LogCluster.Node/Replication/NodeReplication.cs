@@ -14,9 +14,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// Replication on one node: fetchers for partitions that it follows, ISR changes for those that it leads, moves between its log
-/// directories, and reports to the controller about these. Created before the partitions, started after the broker's registration, stopped
-/// once.
+/// Runs a node's replica fetchers, ISR changes and log directory moves, and sends the related reports to the controller. Created before the
+/// partitions, started after the broker's registration, stopped once.
 /// </summary>
 public sealed class NodeReplication : IDisposable
 {
@@ -116,7 +115,7 @@ public sealed class NodeReplication : IDisposable
     /// <summary>Lets partition leaders check whether this broker is in contact with the controller.</summary>
     public void UseGate(FencingGate gate) => _brokers.Gate = gate;
 
-    /// <summary>Where this node reaches another broker; null when the metadata does not say.</summary>
+    /// <summary>Returns another broker's inter-broker address; null if the metadata contains none.</summary>
     public PeerAddress? AddressOf(NodeId broker) => _brokers.AddressOf(broker, _listener);
 
     /// <summary>
@@ -171,7 +170,7 @@ public sealed class NodeReplication : IDisposable
         _running.Add(_loops.RunAsync("in-sync upkeep", maintenance.RunAsync));
     }
 
-    /// <summary>Begins to replicate. This broker must be registered: each fetch carries its epoch.</summary>
+    /// <summary>Starts replication. The broker must already be registered, because each fetch contains its broker epoch.</summary>
     /// <param name="recovered">Called after a log was created that could not be created before.</param>
     public void Start(PartitionTable partitions, ControllerClient controller, Action recovered)
     {
@@ -228,7 +227,8 @@ public sealed class NodeReplication : IDisposable
 }
 
 /// <summary>
-/// The brokers of the newest image. The metadata loader sets it before partitions apply the image; any thread may read it.
+/// Provides broker registrations from the latest metadata image. The metadata loader sets it before partitions apply the image; any thread
+/// may read it.
 /// </summary>
 public sealed class ImageBrokers(NodeId self) : IReplicaBrokers
 {

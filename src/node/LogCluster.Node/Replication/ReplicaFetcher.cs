@@ -123,7 +123,7 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>
-    /// Puts partitions that are due into the session with their current offsets. Returns the time until the next one is due.
+    /// Adds due partitions to the fetch session with their current offsets. Returns the time until the next partition is due.
     /// </summary>
     /// <param name="onlyNew">For use during a fetch: partitions of the session wait for its response.</param>
     private TimeSpan UpdateSession(bool onlyNew = false)
@@ -229,8 +229,8 @@ internal sealed partial class ReplicaFetcher(
     }
 
     /// <summary>
-    /// Waits for the response of a fetch. If partitions must join the session before it arrives, sends and returns another fetch, which
-    /// ends the first one.
+    /// Waits for a fetch response. If partitions must join the session meanwhile, sends and returns a second fetch, which completes the
+    /// first.
     /// </summary>
     private async Task<(Fetch? Next, long Wakes, TimeSpan Pause)> WaitForResponseOrNewPartitionsAsync(
         Fetch underWay,
@@ -501,7 +501,7 @@ internal sealed partial class ReplicaFetcher(
         followed.Backoff.OnFailure();
     }
 
-    /// <summary>A request in progress. A full one starts a session.</summary>
+    /// <summary>An in-flight fetch request. A full fetch starts a new session.</summary>
     private sealed class Fetch
     {
         private volatile bool _isAnswered;

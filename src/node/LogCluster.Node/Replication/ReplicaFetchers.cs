@@ -101,7 +101,7 @@ internal sealed class ReplicaFetchers(
         }
     }
 
-    /// <summary>Ends the fetches from a broker. The next ones open new connections.</summary>
+    /// <summary>Closes the fetch connections to a broker, which aborts in-flight fetches. Later fetches reconnect.</summary>
     public void Disconnect(NodeId source)
     {
         List<ReplicaFetcher> fetchers;

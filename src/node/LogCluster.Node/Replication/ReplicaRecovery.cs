@@ -43,7 +43,10 @@ internal sealed partial class ReplicaRecovery(
     private readonly SortedDictionary<(Uuid TopicId, int Partition), long> _withdrawnAt = [];
     private readonly AsyncSignal _wakes = new(time);
 
-    /// <summary>Damaged replicas whose copy has to wait for space. Only <see cref="RepairAsync(PartitionTable)"/> uses it.</summary>
+    /// <summary>
+    /// The corrupt replicas that are waiting for disk space before they can be recopied. Only <see cref="RepairAsync(PartitionTable)"/>
+    /// uses it.
+    /// </summary>
     private readonly HashSet<(Uuid TopicId, int Partition)> _withoutRoom = [];
 
     public void ReportFailure(Partition partition, Exception reason)

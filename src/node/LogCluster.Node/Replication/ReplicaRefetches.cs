@@ -116,7 +116,10 @@ internal sealed partial class ReplicaRefetches(NodeId self, TimeProvider time, I
         LogRefetchStarted(partition.TopicPartition, leadership.Leader);
     }
 
-    /// <summary>Disables the flush policy: a replacement acknowledges nothing, and is flushed before it is installed.</summary>
+    /// <summary>
+    /// Returns the settings for a replacement log, with the flush policy disabled. A replacement acknowledges nothing, and is flushed
+    /// before it is installed.
+    /// </summary>
     private static PartitionSettings SettingsFor(Partition partition) =>
         partition.Settings with
         {

@@ -6,7 +6,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Node.Replication;
 
-/// <summary>The broker that a fetcher copies from, over one connection. The fetcher disposes it.</summary>
+/// <summary>A replica fetcher's client for its leader broker, over one connection. The fetcher disposes it.</summary>
 internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers brokers, FetcherSettings settings, PeerClient client)
     : IDisposable
 {
@@ -72,11 +72,14 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         return await client.SendAsync(Address, request, FetchVersion, settings.WaitMax + settings.Timeout);
     }
 
-    /// <summary>Notes the result of a fetch for one partition; see <see cref="PeerClient.NoteRole"/>.</summary>
+    /// <summary>
+    /// Tells the peer client whether a fetch error shows that the broker does not lead the partition; see
+    /// <see cref="PeerClient.NoteRole"/>.
+    /// </summary>
     public void OnResult(ErrorCode error) =>
         client.NoteRole(isDenied: error is ErrorCode.NotLeaderOrFollower or ErrorCode.UnknownTopicOrPartition or ErrorCode.UnknownTopicId);
 
-    /// <summary>The part of a fetch request for one partition.</summary>
+    /// <summary>Builds one partition's entry in a fetch request.</summary>
     public FetchRequest.FetchPartition Describe(int index, in FollowerPosition position) =>
         new()
         {
@@ -100,7 +103,10 @@ internal sealed class ReplicaSource(NodeId self, NodeId source, ImageBrokers bro
         return (await first, await last) is ({ } start, { } end) ? (start, end) : null;
     }
 
-    /// <summary>Where an epoch ends in the leader's log (KIP-101). Throws <see cref="IOException"/>, also if it no longer leads.</summary>
+    /// <summary>
+    /// Queries the leader for an epoch's end offset (KIP-101). Throws <see cref="IOException"/> if the request fails or that broker is no
+    /// longer the leader.
+    /// </summary>
     public async Task<OffsetAndEpoch> FindEndOfEpochAsync(TopicPartition partition, LeaderEpoch current, LeaderEpoch epoch)
     {
         var wanted = new OffsetForLeaderEpochRequest.OffsetForLeaderPartition

@@ -6,8 +6,7 @@ using LogCluster.Node.Runtime;
 namespace LogCluster.Node.Replication;
 
 /// <summary>
-/// The limits on replication of throttled replicas, as leader and as follower (KIP-73), and on moves between log directories (KIP-113),
-/// from the dynamic configuration. Thread-safe.
+/// The dynamically configured throttles for leader and follower replication (KIP-73), and for log directory moves (KIP-113). Thread-safe.
 /// </summary>
 public sealed class ReplicationQuotas
 {

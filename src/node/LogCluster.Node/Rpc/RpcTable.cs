@@ -25,7 +25,8 @@ public sealed class RpcTable(Authorizer authorizer)
     private readonly Dictionary<RpcId, (RpcCall Call, Func<IMessage, RpcContext, ValueTask<RpcResult<IMessage>>> Handle)> _rows = [];
 
     /// <summary>
-    /// Bounds the calls that any user may send. As on the HTTP ports, 64 run at once, and those with large bodies take turns.
+    /// The memory budget for RPC calls that any user may send. As on the HTTP ports, 64 run concurrently, and calls with large bodies
+    /// queue.
     /// </summary>
     private readonly MemoryBudget _userCalls = new("calls of users", 64 * CallBytes);
 
@@ -43,7 +44,7 @@ public sealed class RpcTable(Authorizer authorizer)
         }
     }
 
-    /// <summary>Registers a handler that neither waits nor fails.</summary>
+    /// <summary>Registers a synchronous handler that always succeeds.</summary>
     public void Add<TRequest, TResponse>(RpcCall<TRequest, TResponse> call, Func<TRequest, TResponse> handle)
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse> =>
@@ -108,7 +109,9 @@ public sealed class RpcTable(Authorizer authorizer)
         return memory.IsCompletedSuccessfully ? handle(request, context) : RunLaterAsync(memory, incoming, carrier.EntriesMax, context);
     }
 
-    /// <summary>A request that waits for memory retains only its bytes, and is decoded again.</summary>
+    /// <summary>
+    /// Waits for memory, then decodes the request again and runs its handler. Only the encoded request is retained during the wait.
+    /// </summary>
     private async ValueTask<RpcResult<IMessage>> RunLaterAsync(Task memory, IncomingRpc incoming, int entriesMax, RpcContext context)
     {
         await memory;

@@ -16,8 +16,8 @@ public sealed class BackgroundLoops(NodeFailures failures, TimeProvider time) : 
     private readonly CancellationTokenSource _stop = new();
 
     /// <summary>
-    /// Runs <paramref name="loop"/>, and restarts it after failures. Completes when it returns, or fails after <see cref="Stop"/>. Never
-    /// throws.
+    /// Runs <paramref name="loop"/>, and restarts it after each failure. The task completes when the loop returns, or when the loop fails
+    /// after <see cref="Stop"/> was called. Never throws.
     /// </summary>
     /// <param name="name">Names the loop in logs and metrics; one of a fixed set.</param>
     /// <param name="loop">Runs until its owner stops it. It is called again after a failure, so it must begin from any state.</param>

@@ -20,13 +20,15 @@ public sealed class ClusterClock(TimeProvider time)
 
     private volatile Estimate _estimate = new(time.WallClockMs() - time.MonotonicMs(), IsConfirmed: false);
 
-    /// <summary>Returns whether there is no other node to compare with or to harm. Set before the broker registers.</summary>
+    /// <summary>
+    /// Returns whether this node has no peers to compare clocks with, or that its deletions could affect. Set before the broker registers.
+    /// </summary>
     public Func<bool> IsAlone { get; set; } = () => false;
 
     /// <summary>Whether retention, compaction and offset expiry may run now.</summary>
     public bool IsTrusted => Trusts(time.WallClockMs());
 
-    /// <summary>The wall clock if it is trusted. Otherwise 0, a time at which nothing has expired.</summary>
+    /// <summary>The current time for retention: the wall clock if it is trusted, or otherwise 0, so that nothing expires.</summary>
     public long RetentionMs => time.WallClockMs() is var wallClockMs && Trusts(wallClockMs) ? wallClockMs : 0;
 
     /// <summary>
@@ -53,11 +55,14 @@ public sealed class ClusterClock(TimeProvider time)
         return clusterMs - wallClockMs > SkewMsMax && estimate.IsConfirmed && !IsAlone() ? clusterMs : wallClockMs;
     }
 
-    /// <summary>Whether data may be deleted by a wall clock time that the caller has just read.</summary>
+    /// <summary>Returns whether a wall clock time that the caller has just read is reliable enough for deleting data.</summary>
     public bool Trusts(long wallClockMs) =>
         (_estimate is { IsConfirmed: true } estimate && Agree(wallClockMs - time.MonotonicMs(), estimate.OffsetMs)) || IsAlone();
 
-    /// <summary>Adopts the time of the majority. In a tie, a confirmed offset stands, so only a stepped clock loses trust.</summary>
+    /// <summary>
+    /// Compares clocks with other nodes, and adopts the majority's time. A tie retains the confirmed offset, so only a stepped clock loses
+    /// trust.
+    /// </summary>
     /// <param name="peerOffsetsMs">The wall clock of at least one other node, minus this node's monotonic clock.</param>
     internal void Compare(IReadOnlyCollection<long> peerOffsetsMs)
     {

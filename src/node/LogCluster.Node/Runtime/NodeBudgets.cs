@@ -94,7 +94,7 @@ public sealed class NodeBudgets
     /// </summary>
     public MemoryBudget GatewayParts { get; }
 
-    /// <summary>The memory of large queue messages. Its users charge their own pools.</summary>
+    /// <summary>The buffer pool for large queue messages. Callers charge these buffers to their own memory pools.</summary>
     public BodyPool Bodies { get; }
 
     /// <summary>The budgets for memory in use. <see cref="BodyPool.Idle"/> is a cache, which need not be empty on an idle node.</summary>
@@ -134,13 +134,11 @@ public sealed class NodeBudgets
 /// <param name="OpenFilesMax">Files and sockets together.</param>
 public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
 {
-    /// <summary>
-    /// The file descriptors that are kept free for HTTP, connections to other nodes, and files that are open for a moment.
-    /// </summary>
+    /// <summary>The number of file descriptors reserved for HTTP, connections to other nodes, and briefly opened files.</summary>
     private const int OpenFilesReserved = 128;
 
     /// <summary>
-    /// The most connections that are reserved for nodes: enough for some hundred brokers, each of which has a few to each other node.
+    /// The maximum number of connections reserved for other nodes. It allows a few connections each for several hundred brokers.
     /// </summary>
     private const int ConnectionsShareMax = 4_096;
 
@@ -153,8 +151,8 @@ public sealed record ProcessLimits(long MemoryBytes, long OpenFilesMax)
     public int ConnectionsMax(int configured) => (int)Math.Min(Half - (3L * ConnectionsShare), configured);
 
     /// <summary>
-    /// The number of connections that a broker reserves for other nodes. A controller has two such shares: one for any peer and one for
-    /// nodes.
+    /// The number of connections that a broker reserves for other nodes. A controller reserves this number twice: once for any peer, and
+    /// once for nodes.
     /// </summary>
     public int ConnectionsShare => (int)Math.Min(Half / 8, ConnectionsShareMax);
 

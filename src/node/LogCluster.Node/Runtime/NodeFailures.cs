@@ -98,7 +98,9 @@ public enum FailureDomain
     /// <summary>The coordinator of one partition of an internal topic, such as <c>__consumer_offsets</c>.</summary>
     Coordinator,
 
-    /// <summary>The controller on this node: one command, or its whole state until it has read the metadata log again.</summary>
+    /// <summary>
+    /// The local controller. A failure affects one command, or the whole controller until it has reloaded the metadata log.
+    /// </summary>
     Controller,
 
     LogDirectory,
@@ -108,7 +110,7 @@ public enum FailureDomain
 
 public static class PartOfNode
 {
-    /// <summary>Calls <paramref name="fail"/> if a part of the node ends with an exception.</summary>
+    /// <summary>Calls <paramref name="fail"/> if a node component's task faults.</summary>
     /// <remarks>Use it in place of an async method without a task, whose exception would end the process.</remarks>
     public static void OnFailure(this Task part, Action<Exception> fail) => _ = WatchAsync(part, fail);
 

@@ -50,7 +50,9 @@ public sealed record NodeRuntime(
     /// <summary>Creates a random number generator for a single owner, because generators are not thread-safe.</summary>
     public Random OwnRandom() => new(Random.Next());
 
-    /// <summary>Accepts connections whose requests <paramref name="processor"/> handles. The caller adds listeners, and stops it.</summary>
+    /// <summary>
+    /// Creates a connection server that passes requests to <paramref name="processor"/>. The caller adds listeners, and stops the server.
+    /// </summary>
     public ConnectionServer Serve(IRequestProcessor processor, ConnectionLimits limits) =>
         new(Network, processor, limits, Time, Logging.Of(LogArea.Network), reason =>
             Failures.Report(FailureDomain.Request, "from a client", reason)

@@ -55,7 +55,9 @@ public sealed record BucketSettings(S3Address? S3, string? Directory, string Key
     public static bool Uses(NodeConfig config, string key) =>
         (UsedKeys.Any(used => key == PlugInPrefix + used) || UsedTopicKeys.Any(used => key == TopicPrefix + used)) && IsServed(config);
 
-    /// <summary>Why the node cannot serve the tiered storage that it is configured for, as the end of a sentence; null otherwise.</summary>
+    /// <summary>
+    /// Returns a sentence fragment that explains why the tiered storage configuration is unsupported; null if there is no problem.
+    /// </summary>
     public static string? ObstacleOf(NodeConfig config)
     {
         if (!config.RemoteLogStorageSystemEnable)

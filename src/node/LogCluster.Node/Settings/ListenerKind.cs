@@ -14,7 +14,7 @@ public sealed record ListenerKind(string Key, int DefaultPort, string Purpose)
     /// <summary>Whether the HTTP server opens the port instead of the broker. The setting is then one <c>host:port</c>.</summary>
     public bool IsHttp { get; init; }
 
-    /// <summary>The listener without which this one is useless; null for none. It must be declared first.</summary>
+    /// <summary>The listener kind that this kind depends on, which must be declared first; null for none.</summary>
     public ListenerKind? Requires { get; init; }
 
     /// <summary>Whether the setting enables a feature that must run on all brokers or on none.</summary>

@@ -13,15 +13,15 @@ public sealed record ListenerSpec(string Name, PeerAddress Address)
     /// <summary>True for 0.0.0.0 and for [::].</summary>
     public bool IsOnAnyAddress => Numeric is { } address && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
 
-    /// <summary>The host as a numeric address; null for a host name, and for none.</summary>
+    /// <summary>The host as an IP address; null if it is a host name or empty.</summary>
     public IPAddress? Numeric => IPAddress.TryParse(Address.Host, out var address) ? address : null;
 
     public static bool IsLoopback(string host) =>
         host == "localhost" || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address));
 
     /// <summary>
-    /// Checks the characters of a host. False for what cannot be a name or an address, such as an environment variable that no shell has
-    /// replaced.
+    /// Returns whether a host contains only characters valid in a name or address. This rejects, for example, an unexpanded environment
+    /// variable.
     /// </summary>
     public static bool IsHost(string host) =>
         host.All(letter => char.IsAsciiLetterOrDigit(letter) || letter is '-' or '.' or '_' or ':' or '%');

@@ -84,7 +84,7 @@ public sealed record NodeSettings(
                 .Select(spec => new BrokerEndpoint(spec.Name, spec.Address.Host, spec.Address.Port, ProtocolOf(spec.Name).Code)),
         ];
 
-    /// <summary>The addresses of this node's controller. A node without controller listeners has only those for clients.</summary>
+    /// <summary>The endpoints of this node's controller. A node without controller listeners uses its client listeners.</summary>
     public IReadOnlyList<VoterEndpoint> ControllerEndpoints =>
         [
             .. (ControllerListeners.Count > 0 ? ControllerListeners : Listeners)
@@ -126,7 +126,7 @@ public sealed record NodeSettings(
                 !ControllerEndpoints.Any(own => own.Host == address.Host && own.Port == address.Port)
             );
 
-    /// <summary>The entry of <c>advertised.listeners</c> for the listener, or else the listener itself.</summary>
+    /// <summary>Returns a listener's entry in <c>advertised.listeners</c>, or the listener itself if it has no entry.</summary>
     public ListenerSpec Configured(ListenerSpec listener) =>
         Advertised.FirstOrDefault(advertised => advertised.Name == listener.Name) ?? listener;
 

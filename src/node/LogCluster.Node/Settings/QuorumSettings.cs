@@ -18,7 +18,7 @@ public sealed record QuorumSettings(
     RaftOptions Timers
 )
 {
-    /// <summary>True if no other node is configured: this one is a cluster by itself, and needs no listener for controllers.</summary>
+    /// <summary>Whether this is a single-node cluster: no other node is configured, so no controller listener is required.</summary>
     public bool IsAlone => StaticVoters.Count == 0 && BootstrapServers.Count == 0;
 
     public int FetchBytesMax { get; init; } = 1024 * 1024;
@@ -48,7 +48,7 @@ public sealed record QuorumSettings(
 
     private static string[] Given(NodeConfig config, string key) => config.IsGiven(key) ? config.List(key) : [];
 
-    /// <summary>The voters of the configuration. They have no directory ids, as under kraft.version 0.</summary>
+    /// <summary>Returns the statically configured voters. They have no directory ids, as under kraft.version 0.</summary>
     public VoterSet StaticVoterSet() =>
         VoterSet.Of(
             StaticVoters.Select(voter => new Voter(

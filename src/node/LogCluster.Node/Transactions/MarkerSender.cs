@@ -12,8 +12,8 @@ using LogCluster.Replication;
 namespace LogCluster.Node.Transactions;
 
 /// <summary>
-/// Sends the markers of ended transactions to the leaders of their partitions, until each partition has one, and reports that to the
-/// coordinator. Thread-safe.
+/// Sends transaction markers to the partition leaders, retries until all are written, and reports completion to the coordinator.
+/// Thread-safe.
 /// </summary>
 public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeFailures failures) : IMarkerSender
 {
@@ -73,12 +73,12 @@ public sealed class MarkerSender(MarkerWriter writer, LeaderRouter router, NodeF
         });
     }
 
-    /// <summary>Returns whether a queue has stored the outcome, or no longer exists.</summary>
+    /// <summary>Sends a transaction's outcome to a queue. Returns true if the queue has stored the outcome, or no longer exists.</summary>
     private Task<bool> SendToQueueAsync(PendingMarkers pending, TopicPartition queue, TransactionCoordinator coordinator) =>
         coordinator.Queues.Current?.SendOutcomeAsync(pending, QueueParticipants.QueueOf(queue)!.Value, queue.Partition)
         ?? Task.FromResult(router.LeaderOf(new(SystemTopic.AmqpTopology.Name, 0)) is null);
 
-    /// <summary>Returns the partitions that have their marker, or no longer need one.</summary>
+    /// <summary>Writes a transaction's markers, and returns the partitions that now have a marker or no longer require one.</summary>
     private async Task<List<TopicPartition>> WriteAsync(PendingMarkers pending, IReadOnlyList<TopicPartition> partitions)
     {
         var deleted = partitions.Where(partition => router.LeaderOf(partition) is null).ToList();

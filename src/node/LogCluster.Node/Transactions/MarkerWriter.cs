@@ -7,8 +7,8 @@ using LogCluster.Replication;
 namespace LogCluster.Node.Transactions;
 
 /// <summary>
-/// Writes the markers that end transactions into partitions that this node leads. The coordinator of groups writes those of its own
-/// partitions, because it also has to publish or drop the offsets of the transaction. Thread-safe.
+/// Writes transaction markers to the partitions that this node leads. Markers for <c>__consumer_offsets</c> go through the group
+/// coordinator, which must also publish or discard the transaction's offsets. Thread-safe.
 /// </summary>
 public sealed class MarkerWriter(PartitionTable partitions, GroupCoordinator groups)
 {

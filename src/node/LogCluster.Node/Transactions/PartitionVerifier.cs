@@ -23,8 +23,8 @@ public sealed class PartitionVerifier(TransactionCoordinator coordinator, Leader
     private static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(50);
 
     /// <summary>
-    /// Asks the coordinator about the partitions of a transaction. With <paramref name="adds"/> the partitions become part of the
-    /// transaction. Otherwise those that are not part of it get TRANSACTION_ABORTABLE. The result has an error for each partition.
+    /// Verifies with the coordinator that partitions belong to a transaction, or adds them if <paramref name="adds"/> is set. Returns an
+    /// error code per partition, which is TRANSACTION_ABORTABLE for a partition outside the transaction.
     /// </summary>
     /// <param name="renewGuards">
     /// Takes new guards, and says whether one of them changed. While the producer's previous transaction ends, its markers arrive, and

@@ -260,7 +260,9 @@ internal sealed class GroupMetrics
 
     public async Task RefreshAsync() => _figures = await _groups.FiguresAsync(_groupsMax);
 
-    /// <summary>Adds up a group's positions, and saturates, because clients may commit any offset.</summary>
+    /// <summary>
+    /// Returns the sum of a group's positions. It saturates instead of overflowing, because clients may commit any offset.
+    /// </summary>
     private static long SumOfPositions(GroupSample group) =>
         long.CreateSaturating(group.Partitions.Aggregate(Int128.Zero, (sum, partition) => sum + Math.Max(0, partition.Position)));
 

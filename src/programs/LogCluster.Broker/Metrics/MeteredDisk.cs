@@ -27,7 +27,7 @@ internal sealed class MeteredDisk(IDisk disk, FlushMetrics metrics) : Forwarding
     }
 }
 
-/// <summary>Number, duration and errors of flushes.</summary>
+/// <summary>The metrics for disk flushes: count, duration and errors.</summary>
 internal sealed class FlushMetrics(Meter meter, TimeProvider time)
 {
     private readonly Histogram<double> _duration = meter.CreateHistogram<double>(

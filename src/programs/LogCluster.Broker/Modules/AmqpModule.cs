@@ -21,7 +21,7 @@ using LogCluster.Rules;
 
 namespace LogCluster.Broker.Modules;
 
-/// <summary>Declared queues, with AMQP 0-9-1, AMQP 1.0 and RabbitMQ's management API.</summary>
+/// <summary>The module for declared queues, served through AMQP 0-9-1, AMQP 1.0 and the RabbitMQ management API.</summary>
 /// <param name="installation">The definitions to install before the listeners open, so that the first client finds them.</param>
 internal sealed class AmqpModule(Installation? installation) : INodeModule
 {
@@ -57,7 +57,7 @@ internal sealed class AmqpModule(Installation? installation) : INodeModule
 }
 
 /// <summary>
-/// The queue service of a node, with AMQP on top. It is built only when this broker has an AMQP listener, or the cluster has an AMQP
+/// Hosts a node's queue service and AMQP protocols. It is built only when this broker has an AMQP listener, or the cluster has an AMQP
 /// topology. Thread-safe.
 /// </summary>
 internal sealed class NodeAmqp(ModuleHost host, AmqpBudgets budgets, Installation? installation) : INodePart, IQueueDeclarations

@@ -11,7 +11,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.Broker.Modules;
 
-/// <summary>Continuous backup and restore.</summary>
+/// <summary>The module that adds continuous backup and restore to a node.</summary>
 internal sealed class BackupModule : INodeModule
 {
     public void Install(ModuleHost host)

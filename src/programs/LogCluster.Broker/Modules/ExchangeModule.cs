@@ -13,7 +13,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.Broker.Modules;
 
-/// <summary>Exchanges: topics that route, delay and deduplicate their messages.</summary>
+/// <summary>The module for exchanges: topics that route, delay and deduplicate their messages.</summary>
 internal sealed class ExchangeModule : INodeModule, IRecordRules
 {
     public void Install(ModuleHost host)

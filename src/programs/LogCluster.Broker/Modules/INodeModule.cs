@@ -14,10 +14,12 @@ internal interface INodeModule
     /// <summary>The ports that the feature can open.</summary>
     IReadOnlyList<ListenerKind> Listeners => [];
 
-    /// <summary>Throws if the node must not open its log directories with these settings.</summary>
+    /// <summary>Validates the settings before the node opens its log directories, and throws if they must not be opened.</summary>
     void CheckStorage(NodeRuntime runtime, NodeSettings settings, NodeConfig config) { }
 
-    /// <summary>Returns the broker's registration with what other nodes must know about this feature.</summary>
+    /// <summary>
+    /// Returns the broker's registration data, extended with the information that other nodes require about this feature.
+    /// </summary>
     BrokerIdentity Advertise(BrokerIdentity identity, NodeConfig config) => identity;
 
     /// <summary>

@@ -11,9 +11,9 @@ using LogCluster.Storage.Objects;
 namespace LogCluster.Broker.Modules;
 
 /// <summary>
-/// Gives one module the node's services, and owns the module's listeners and connections. It follows the module's parts in the node's
-/// list, so listeners open after those parts have started, and connections close before they stop. <see cref="Own"/> and
-/// <see cref="OpenRouter"/> are thread-safe; register everything else during <see cref="INodeModule.Install"/>.
+/// Gives one module access to the node's services, and owns that module's listeners and connections. It starts after the module's
+/// components and stops before them, so that they outlive its listeners and connections. <see cref="Own"/> and <see cref="OpenRouter"/> are
+/// thread-safe; register everything else during <see cref="INodeModule.Install"/>.
 /// </summary>
 internal sealed class ModuleHost(PartEnvironment node, NodeServices services, NodeParts parts, Func<BucketAddress, IObjectStore> openStore)
     : INodePart,

@@ -17,7 +17,7 @@ using LogCluster.SchemaRegistry.Log;
 
 namespace LogCluster.Broker.Modules;
 
-/// <summary>The schema registry, and schema validation of produced records.</summary>
+/// <summary>The module for the schema registry and for schema validation of produced records.</summary>
 internal sealed class SchemaRegistryModule : INodeModule
 {
     public IReadOnlyList<ListenerKind> Listeners { get; } =

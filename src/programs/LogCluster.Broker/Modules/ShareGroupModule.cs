@@ -17,7 +17,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Broker.Modules;
 
-/// <summary>Share groups (KIP-932), on which all queues are built.</summary>
+/// <summary>The module for share groups (KIP-932), on which all queues are built.</summary>
 internal sealed class ShareGroupModule : INodeModule
 {
     public void Install(ModuleHost host)

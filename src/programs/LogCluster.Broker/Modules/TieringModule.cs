@@ -18,12 +18,15 @@ using LogCluster.Tiering.Segments;
 
 namespace LogCluster.Broker.Modules;
 
-/// <summary>Tiered storage (KIP-405). It runs only on a broker with an object store.</summary>
+/// <summary>The module for tiered storage (KIP-405). It runs only on a broker with an object store.</summary>
 internal sealed class TieringModule : INodeModule
 {
     private const long DownloadBytesMax = 256L << 20;
 
-    /// <summary>Returns the broker-wide problem of tiered storage as a clause, such as a tiered topic without a store; or null.</summary>
+    /// <summary>
+    /// Returns a sentence fragment that describes a broker-wide tiered storage problem, such as a missing object store; null if there is
+    /// none.
+    /// </summary>
     public static string? DescribeProblem(PartEnvironment node, NodeParts parts)
     {
         if (parts.Find<NodeTiering>() is { } tiering)
@@ -73,6 +76,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
     private readonly StoreIdentity _identity;
     private Task _creation = Task.CompletedTask;
 
+    /// <summary>Creates the node's tiered storage component.</summary>
     /// <param name="downloads">The pool for downloads. When it is exhausted, readers of remote records take turns.</param>
     public NodeTiering(ModuleHost host, BucketSettings settings, MemoryBudget downloads)
     {

@@ -23,7 +23,8 @@ internal interface INodePart
     void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched) { }
 
     /// <summary>
-    /// Throws <see cref="BrokerConfigurationException"/> if the broker must not start with its settings and the cluster's metadata.
+    /// Validates the broker's settings against the cluster metadata. Throws <see cref="BrokerConfigurationException"/> if the broker must
+    /// not start.
     /// </summary>
     void CheckMetadata() { }
 

@@ -77,10 +77,10 @@ internal sealed class NodeServices
 
     public NodeTransactions Transactions { get; }
 
-    /// <summary>The internal calls of the broker listeners.</summary>
+    /// <summary>The handler table for internal RPC calls on the broker listeners.</summary>
     public RpcTable BrokerCalls { get; }
 
-    /// <summary>The internal calls of the controller listeners.</summary>
+    /// <summary>The handler table for internal RPC calls on the controller listeners.</summary>
     public RpcTable ControllerCalls { get; }
 
     /// <summary>Runs requests on this node's controller, without forwarding them.</summary>
@@ -121,7 +121,9 @@ internal sealed class NodeServices
 
     public OwnerGuard Owners { get; }
 
-    /// <summary>The guards from which a module builds a further record service. Never pass them to a protocol.</summary>
+    /// <summary>
+    /// The authorization, quota and metrics components from which a module builds its own record service. Never pass them to a protocol.
+    /// </summary>
     public RecordContext Records { get; }
 
     public ExtensionPoint<ISchemaGuard> SchemaGuard { get; } = new();

@@ -47,7 +47,7 @@ public sealed class JournalLink : IJournaledLog
     /// <summary>Why <see cref="AcknowledgeableOffset"/> cannot advance now, such as a full disk; null while the journal can grow.</summary>
     public IOException? Shortage => _journal?.Shortage;
 
-    /// <summary>Called without a lock after <see cref="AcknowledgeableOffset"/> advanced because more became durable.</summary>
+    /// <summary>Called without a lock after a flush has advanced <see cref="AcknowledgeableOffset"/>.</summary>
     public Action? Synced { get; set; }
 
     /// <summary>
@@ -118,7 +118,7 @@ public sealed class JournalLink : IJournaledLog
     }
 
     /// <summary>
-    /// Schedules a flush, and withholds acknowledgements from this offset on until it completes. Requires the log's lock.
+    /// Schedules a flush, and withholds acknowledgements from this offset on until the flush completes. Requires the log's lock.
     /// </summary>
     internal void RequireFlush(long from)
     {

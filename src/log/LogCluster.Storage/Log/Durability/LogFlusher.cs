@@ -34,6 +34,7 @@ internal sealed class LogFlusher(LocalLog log, JournalLink journal)
             log.Files.Unflushed.OnWritten(path);
     }
 
+    /// <summary>Executes a planned flush, and records its result. Flushes of one log run one at a time.</summary>
     /// <param name="isDone">True if the whole file system was flushed after the plan was created.</param>
     public void FinishFlush(FlushPlan plan, bool isDone = false)
     {

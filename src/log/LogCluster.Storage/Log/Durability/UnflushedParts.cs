@@ -29,7 +29,7 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
     private long _flushedNameChanges;
     private bool _isDirectoryNew;
 
-    /// <summary>Finds what is not flushed in a log that was just opened.</summary>
+    /// <summary>Determines the unflushed parts of a newly opened log.</summary>
     /// <param name="isUnclean">True if only data below the recovery point is known to be flushed.</param>
     public static UnflushedParts Of(IDisk disk, string directory, LoadedLog loaded, bool isUnclean)
     {
@@ -46,7 +46,7 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
     /// <summary>True if the directory has entry changes that are not durable yet.</summary>
     public bool HasNames => _flushedNameChanges < _nameChanges;
 
-    /// <summary>How often the log was truncated since it was opened.</summary>
+    /// <summary>The number of truncations since the log was opened.</summary>
     public int Truncations => _truncations;
 
     public long NameChanges => _nameChanges;
@@ -83,7 +83,9 @@ internal sealed class UnflushedParts(IDisk disk, string directory, long recovery
         return _sealed.Count > 0 || monotonicMs - _lastFlushMs >= flushMs;
     }
 
-    /// <summary>When <see cref="IsDue"/> becomes true; <see cref="MaintenanceDeadlines.Never"/> with nothing to flush.</summary>
+    /// <summary>
+    /// Returns the time at which <see cref="IsDue"/> becomes true; <see cref="MaintenanceDeadlines.Never"/> if there is nothing to flush.
+    /// </summary>
     public long DueMs(long logEndOffset, long flushMs, long monotonicMs)
     {
         if (IsDue(logEndOffset, flushMs, monotonicMs))
@@ -155,6 +157,7 @@ internal sealed class FlushPlan(IDisk disk, string directory, long upToOffset, i
             _segments.Add((segment, isSealed));
     }
 
+    /// <summary>Flushes the planned segments, small files and directory entries.</summary>
     /// <param name="hasFailed">
     /// True if an earlier flush failed. This flush then fails too, because its success could not be trusted.
     /// </param>

@@ -28,7 +28,7 @@ internal sealed class BatchChecker(LogView view, int index, int position, long? 
     /// <summary>The offset after the damaged batch; -1 if its header cannot be read.</summary>
     public long OffsetAfterDamage { get; private set; } = -1;
 
-    /// <summary>Moves to the next batch; false at the end of the segment and before damage.</summary>
+    /// <summary>Advances to the next batch. Returns false at the end of the segment or at a corrupt batch.</summary>
     public bool MoveNext()
     {
         if (IsDamaged || Position >= _endPosition)

@@ -25,7 +25,8 @@ public sealed class LogCursor(PartitionLog log, long offset, long upToOffset = l
     public long NextOffset { get; private set; } = offset;
 
     /// <summary>
-    /// Why the last move found no batch: None at the end, CORRUPT_MESSAGE for a damaged batch, OFFSET_OUT_OF_RANGE for a deleted one.
+    /// The reason why <c>MoveNext</c> found no batch: None at the end, CORRUPT_MESSAGE for a corrupt batch, or OFFSET_OUT_OF_RANGE for a
+    /// deleted batch.
     /// </summary>
     public ErrorCode Error { get; private set; }
 

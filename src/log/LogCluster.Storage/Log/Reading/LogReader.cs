@@ -251,8 +251,8 @@ internal static class LogReader
     }
 
     /// <summary>
-    /// The aborted transactions with offsets from <paramref name="offset"/> to below <paramref name="endOffset"/>; null when the view is
-    /// outdated.
+    /// Collects the aborted transactions that overlap the range from <paramref name="offset"/> to <paramref name="endOffset"/>, exclusive.
+    /// Returns null if the view is stale.
     /// </summary>
     public static List<AbortedTransaction>? TryCollectAborted(LogView view, int firstSegment, long offset, long endOffset)
     {
@@ -293,7 +293,7 @@ public readonly record struct ReadResult(
 {
     public int LengthBytes => Slice?.Length ?? 0;
 
-    /// <summary>The log's mark at the time of the read; null without a slice from the disk.</summary>
+    /// <summary>The log's compaction mark at the time of the read; null if no records were read from local disk.</summary>
     public CompactionMark? Mark { get; internal init; }
 
     /// <summary>True if the offset is below the local start offset, so that the result does not reflect the local disk.</summary>

@@ -119,7 +119,7 @@ internal readonly record struct TimestampLookup(FoundRecord? Found, bool IsViewO
 [StructLayout(LayoutKind.Auto)]
 public readonly record struct FoundRecord(long Offset, long TimestampMs, LeaderEpoch LeaderEpoch)
 {
-    /// <summary>The largest timestamp of a batch from an offset on, in milliseconds; -1 without any.</summary>
+    /// <summary>Returns the largest timestamp, in milliseconds, of a batch's records at or after an offset; -1 if there is none.</summary>
     public static long LargestTimestampIn(scoped in RecordBatchView batch, long offsetMin)
     {
         if (batch.Header.LastOffset < offsetMin || batch.Header.RecordCount == 0)
@@ -137,7 +137,7 @@ public readonly record struct FoundRecord(long Offset, long TimestampMs, LeaderE
         return largestMs;
     }
 
-    /// <summary>The first record of a batch, from an offset on, with this timestamp or a larger one; null if there is none.</summary>
+    /// <summary>Returns a batch's first record at or after both the given offset and timestamp; null if there is none.</summary>
     public static FoundRecord? FirstIn(scoped in RecordBatchView batch, long timestampMs, long offsetMin)
     {
         if (batch.Header.MaxTimestampMs < timestampMs || batch.Header.LastOffset < offsetMin)

@@ -484,7 +484,7 @@ public readonly record struct LogOpenOptions
     /// <summary>The offset below which the log was durable. Crash recovery starts at the segment that contains it.</summary>
     public long RecoveryPoint { get; init; }
 
-    /// <summary>The high watermark from its checkpoint: the log had all offsets below.</summary>
+    /// <summary>The checkpointed high watermark, which the log is known to have reached.</summary>
     public long HighWatermark { get; init; }
 
     /// <summary>
@@ -493,7 +493,7 @@ public readonly record struct LogOpenOptions
     /// </summary>
     public long? CompactedOffset { get; init; }
 
-    /// <summary>The ids of new compaction marks count up from here. They must be unique among all replicas and restarts.</summary>
+    /// <summary>The starting value for new compaction mark ids, which must be unique across all replicas and restarts.</summary>
     public long MarkIdBase { get; init; }
 
     /// <summary>Whether the last process closed the log, so that it needs no recovery.</summary>
@@ -527,7 +527,7 @@ public sealed record LogRecoveryReport
     /// </summary>
     public int SegmentsDropped { get; internal set; }
 
-    /// <summary>Files in the partition's directory that keep truncated data in which valid batches were found.</summary>
+    /// <summary>The files in the partition directory that preserve truncated data containing valid batches.</summary>
     public IReadOnlyList<string> DamagedFiles { get; internal set; } = [];
 
     public bool LeaderEpochsRebuilt { get; internal set; }

@@ -71,7 +71,7 @@ public sealed class LogRetention
         }
     }
 
-    /// <summary>Returns whether retention would delete the oldest segment because of time or size.</summary>
+    /// <summary>Returns the reason, time or size, for which retention would delete the oldest segment.</summary>
     public RemovalCause CauseOfFirst(long wallClockMs) => Describe(1, wallClockMs)[0].Cause;
 
     /// <summary>Advances the log start offset to the first local segment, for a log that is not tiered. Requires the log's lock.</summary>
@@ -182,7 +182,7 @@ public sealed class LogRetention
         });
     }
 
-    /// <summary>Rolls before the active segment is deleted. False on a full disk without room for even the smallest file.</summary>
+    /// <summary>Rolls the log so that the active segment can be deleted. Returns false if the disk is too full to create a file.</summary>
     private bool TryRoll(long wallClockMs)
     {
         try

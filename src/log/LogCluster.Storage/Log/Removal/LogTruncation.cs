@@ -3,7 +3,7 @@ using LogCluster.Storage.Segments;
 
 namespace LogCluster.Storage;
 
-/// <summary>Removes records from the end of a log, and rebuilds the epochs and producers for those that stay. Thread-safe.</summary>
+/// <summary>Truncates the end of a log, and rebuilds the leader epochs and producer state for the remaining records. Thread-safe.</summary>
 internal sealed class LogTruncation(LocalLog log, JournalLink journal)
 {
     /// <summary>

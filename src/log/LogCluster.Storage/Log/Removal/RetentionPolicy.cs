@@ -33,8 +33,8 @@ internal static class RetentionPolicy
     }
 
     /// <summary>
-    /// When the first segment can be deleted by time; 0 if size or log start offset already allow it;
-    /// <see cref="MaintenanceDeadlines.Never"/> if nothing ever will.
+    /// Returns the time at which the oldest segment becomes deletable, or <see cref="MaintenanceDeadlines.Never"/>. Returns 0 if the size
+    /// limit or log start offset already allows deletion.
     /// </summary>
     public static long DueMs(LogView view, LogConfig config)
     {
@@ -132,7 +132,7 @@ public readonly record struct MaintenanceDeadlines(long FlushMs, long RetentionM
 
     public static MaintenanceDeadlines None { get; } = new(Never, Never, Never, HasProducers: false);
 
-    /// <summary>Adds a delay to a time; <see cref="Never"/> instead of an overflow.</summary>
+    /// <summary>Adds a delay to a time. Returns <see cref="Never"/> if the sum would overflow.</summary>
     public static long After(long timeMs, long delayMs) => delayMs >= Never - Math.Max(timeMs, 0) ? Never : timeMs + delayMs;
 }
 
@@ -144,7 +144,7 @@ internal sealed class DeletionDelay(long delayMs)
 {
     private long? _endMs;
 
-    /// <summary>When the wait ends, on the monotonic clock.</summary>
+    /// <summary>Returns the monotonic time at which the deletion delay expires. The first call starts the delay.</summary>
     public long EndMs(long monotonicMs) => _endMs ??= MaintenanceDeadlines.After(monotonicMs, delayMs);
 
     public bool IsOver(long monotonicMs) => EndMs(monotonicMs) <= monotonicMs;

@@ -34,7 +34,7 @@ public static class TruncatedRecords
         }
     }
 
-    /// <summary>Returns the path of the copy; null if the segment has no batch from this offset on.</summary>
+    /// <summary>Copies one segment's batches from this offset on, and returns the copy's path; null if there are no such batches.</summary>
     private static string? Save(PartitionLog log, LogSegment segment, long offset)
     {
         if (!segment.TryLease())

@@ -28,7 +28,7 @@ public interface IRemoteLog
     /// </summary>
     ReadResult Read(LogView view, in LogRead read);
 
-    /// <summary>The first record with this timestamp or a larger one; null if there is none. Throws <see cref="IOException"/>.</summary>
+    /// <summary>Finds the first remote record at or after a timestamp; null if there is none. Throws <see cref="IOException"/>.</summary>
     Task<FoundRecord?> FindByTimestampAsync(LogView view, long timestampMs, LookupClient? user, CancellationToken cancellation);
 
     /// <summary>Finds the largest timestamp in the remote segments; -1 if there is none. Throws <see cref="IOException"/>.</summary>
@@ -73,6 +73,7 @@ public readonly record struct LogRead(long Offset, int MaxBytes, long UpToOffset
 /// <param name="Producers">A producer snapshot; empty for an old segment that has none.</param>
 public sealed record ReplicaStart(long Offset, IReadOnlyList<EpochStart> Epochs, byte[] Producers);
 
+/// <summary>The tiered storage status of one log: its remote size, upload backlog and current error.</summary>
 /// <param name="RemoteBytes">The size of the log's segments in the object store.</param>
 /// <param name="PendingBytes">The size of the sealed segments that are only on disk.</param>
 /// <param name="Problem">

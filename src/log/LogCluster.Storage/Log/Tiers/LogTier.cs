@@ -73,7 +73,7 @@ public sealed class LogTier
         }
     }
 
-    /// <summary>Whether <see cref="BeginCopy"/> would find a segment.</summary>
+    /// <summary>Returns whether a segment is due for upload with <see cref="BeginCopy"/>.</summary>
     public bool HasCopyDue(long lastStableOffset, long wallClockMs, bool isUrgent) =>
         NextToCopy(_log.View, lastStableOffset, wallClockMs, isUrgent) >= 0;
 
@@ -111,7 +111,10 @@ public sealed class LogTier
         return isOldEnough || isFarEnough || isUrgent || (tier.CopyLagMs < 0 && tier.CopyLagBytes < 0) ? index : -1;
     }
 
-    /// <summary>Whether the active segment is beyond the local retention. It must then roll, or an idle log would keep it.</summary>
+    /// <summary>
+    /// Returns whether the active segment has exceeded local retention. The segment must then roll, or an idle log would retain it
+    /// indefinitely.
+    /// </summary>
     public bool IsActiveSegmentDue(long wallClockMs)
     {
         var view = _log.View;
@@ -124,8 +127,8 @@ public sealed class LogTier
     }
 
     /// <summary>
-    /// Adds the aborted transactions with offsets in a range whose markers are on disk. False if the view is outdated. Throws
-    /// <see cref="IOException"/>.
+    /// Collects the aborted transactions that overlap an offset range and have their markers in local segments. False if the view is
+    /// outdated. Throws <see cref="IOException"/>.
     /// </summary>
     public static bool TryCollectAborted(LogView view, long offset, long endOffset, List<AbortedTransaction> found)
     {

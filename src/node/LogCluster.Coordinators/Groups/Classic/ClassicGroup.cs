@@ -8,8 +8,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
-/// A group of the classic protocol: the state that its record in the log holds (<see cref="Apply"/>), and the progress of a rebalance. The
-/// log records a generation only together with its assignment, or when the last member has left.
+/// A classic protocol group, with its persisted state (<see cref="Apply"/>) and the progress of any rebalance. The log records a generation
+/// only together with its assignment, or when the last member has left.
 /// </summary>
 internal sealed class ClassicGroup(string id) : Group(id)
 {
@@ -60,9 +60,7 @@ internal sealed class ClassicGroup(string id) : Group(id)
     /// <summary>When the group entered its state; null if the record has an old version.</summary>
     public long? StateTimestampMs { get; private set; }
 
-    /// <summary>
-    /// When the members got their assignments, on the monotonic clock of the host; 0 if that was under an earlier coordinator.
-    /// </summary>
+    /// <summary>The monotonic time at which the members received their assignments; 0 if an earlier coordinator sent them.</summary>
     public long SyncedAtMs { get; set; }
 
     /// <summary>The topics that the members of a consumer group subscribe to; null when they are unknown.</summary>

@@ -3,9 +3,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups.Classic;
 
-/// <summary>
-/// One member of a classic group: what its record holds, and what only the coordinator knows, such as its session and pending requests.
-/// </summary>
+/// <summary>A classic group member, with its persisted fields and transient state such as its session and pending requests.</summary>
 internal sealed class ClassicMember
 {
     public required string Id { get; init; }
@@ -28,7 +26,7 @@ internal sealed class ClassicMember
 
     public ReadOnlyMemory<byte> Assignment { get; set; }
 
-    /// <summary>True until the first reply: the member does not know its id yet and cannot send heartbeats.</summary>
+    /// <summary>Whether the member awaits its first response. Until then it does not know its id, and cannot send heartbeats.</summary>
     public bool IsNew { get; set; }
 
     /// <summary>True when the member has joined the generation but has not asked for its assignment.</summary>

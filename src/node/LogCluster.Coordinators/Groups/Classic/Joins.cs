@@ -29,7 +29,7 @@ internal static class Joins
         return join.IsNewMember ? JoinNew(group, join, decision) : JoinKnown(group, join, decision);
     }
 
-    /// <summary>The memory that a join adds to its group, if it succeeds.</summary>
+    /// <summary>Estimates the bytes of memory that a successful join adds to its group.</summary>
     public static long AddedBytesOf(JoinCommand join, Group? group)
     {
         var classic = group as ClassicGroup;
@@ -174,7 +174,7 @@ internal sealed record JoinCommand
     /// <summary>The first version that can tell a leader to skip the assignment (KIP-814).</summary>
     private const short SkipAssignmentVersion = 9;
 
-    /// <summary>Limits the client id in a member id, so that the suffix still fits.</summary>
+    /// <summary>The maximum size of the client id prefix in a member id, which leaves room for the suffix.</summary>
     private const int MemberIdPrefixBytesMax = 1_024;
 
     private JoinCommand(JoinGroupRequest request, short version, ClientIdentity client, string newMemberId)
@@ -226,7 +226,7 @@ internal sealed record JoinCommand
         new(request, version, client, $"{Excerpt.OfBytes(request.GroupInstanceId ?? client.ClientId, MemberIdPrefixBytesMax)}-{uniqueId}");
 }
 
-/// <summary>Responses to JoinGroup.</summary>
+/// <summary>Builds JoinGroup responses.</summary>
 internal static class JoinReplies
 {
     /// <summary>Builds a successful response for the current generation. The leader's response also lists all members.</summary>

@@ -22,7 +22,7 @@ internal static class Rebalances
     }
 
     /// <summary>
-    /// Starts a rebalance. The first one of a group waits for a while, so that members that start together form one generation.
+    /// Starts a rebalance. A group's initial rebalance is delayed, so that members that start together join one generation.
     /// </summary>
     public static void Prepare(ClassicGroup group, RebalanceReason reason, GroupDecisionBuilder decision)
     {
@@ -134,7 +134,9 @@ internal static class Rebalances
         );
     }
 
-    /// <summary>Replaces a static leader that has not joined by a member that has. False when no member has joined.</summary>
+    /// <summary>
+    /// Elects a rejoined member as group leader if the static leader has not rejoined. Returns false if no member has rejoined.
+    /// </summary>
     private static bool ElectJoinedLeader(ClassicGroup group)
     {
         if (group.LeaderId is { } leaderId && group.Find(leaderId)?.PendingJoin is not null)

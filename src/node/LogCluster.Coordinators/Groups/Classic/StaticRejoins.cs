@@ -5,8 +5,8 @@ using LogCluster.StateMachines;
 namespace LogCluster.Coordinators.Groups.Classic;
 
 /// <summary>
-/// Decides JoinGroup for a restarted static member. It comes without a member id and takes the place of its predecessor. In a stable group
-/// it also keeps the assignment, without a rebalance (KIP-345).
+/// Decides JoinGroup for a restarted static member, which has no member id and replaces its predecessor. In a stable group, it inherits the
+/// assignment without a rebalance (KIP-345).
 /// </summary>
 internal static class StaticRejoins
 {
@@ -53,7 +53,10 @@ internal static class StaticRejoins
         PendingRequests.ReplyToJoin(member, ReplyInSameGeneration(group, member.Id, join, leaderBefore), decision);
     }
 
-    /// <summary>Accepts a member into a stable group. A leader learns the members, but must not assign (KIP-814).</summary>
+    /// <summary>
+    /// Builds the JoinGroup response for a member that rejoins a stable group. A leader receives the member list, but must skip the
+    /// assignment (KIP-814).
+    /// </summary>
     public static JoinGroupResponse ReplyInSameGeneration(ClassicGroup group, string memberId, JoinCommand join, string leaderBefore)
     {
         var reply = JoinReplies.Accepted(group, memberId, skipAssignment: group.IsLeader(memberId));

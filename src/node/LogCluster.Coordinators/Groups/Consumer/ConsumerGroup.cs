@@ -31,7 +31,7 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
 
     public RegexResolver Resolver { get; } = new();
 
-    /// <summary>Resolved regular expressions that no member has any more.</summary>
+    /// <summary>The resolved regular expressions to which no member subscribes any longer.</summary>
     public IEnumerable<string> UnusedRegexes => _resolved.Keys.Where(regex => !Uses(regex));
 
     public bool Uses(string regex) => _regexes.Contains(regex);
@@ -57,7 +57,9 @@ internal sealed class ConsumerGroup(string id) : OwningGroup<ConsumerMember, Top
 
     public override bool IsSubscribed(string topic) => _topics.Contains(topic) || !_regexes.Items.All(_resolved.ContainsKey);
 
-    /// <summary>The assignor that most members ask for; the broker's first one if none does.</summary>
+    /// <summary>
+    /// Returns the assignor that most members request, or the broker's first configured assignor if no member requests any.
+    /// </summary>
     public string AssignorOf(NodeConfig config) => ConsumerAssignors.EnabledBy(config).MaxBy(_assignors.CountOf)!;
 
     public override Func<IReadOnlyDictionary<string, ValueSet<TopicIdPartition>>> PlanAssignment(GroupDecisionBuilder decision)

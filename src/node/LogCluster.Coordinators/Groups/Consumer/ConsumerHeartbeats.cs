@@ -70,7 +70,7 @@ internal static class ConsumerHeartbeats
             group.OnSubscribed(member, isNew, decision);
     }
 
-    /// <summary>Updates the target assignment, and moves the member as far towards it as it can go now.</summary>
+    /// <summary>Updates the target assignment, and advances the member toward that target as far as currently possible.</summary>
     public static ConsumerMember Reconcile(
         ConsumerGroup group,
         ConsumerMember before,
@@ -86,7 +86,10 @@ internal static class ConsumerHeartbeats
         return group.Reconcile(member, owned, decision);
     }
 
-    /// <summary>Creates or converts the group if necessary, and makes room for a member that joins.</summary>
+    /// <summary>
+    /// Admits a joining member, first creating the consumer group or converting a classic group if necessary. Returns the error, or null on
+    /// success.
+    /// </summary>
     private static Fault? Admit(Group? found, ConsumerGroupHeartbeatRequest request, GroupDecisionBuilder decision)
     {
         if (found is ClassicGroup { IsEmpty: false } classic)

@@ -8,7 +8,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups.Consumer;
 
-/// <summary>Converts between a consumer group and Kafka's records of it.</summary>
+/// <summary>Converts between a consumer group's state and its Kafka-format records.</summary>
 internal sealed class ConsumerRecords(string groupId) : IModernRecords<ConsumerMember, ValueSet<TopicIdPartition>>
 {
     /// <summary>Returns the id of the consumer group that a record belongs to; null for a key of another kind of group.</summary>

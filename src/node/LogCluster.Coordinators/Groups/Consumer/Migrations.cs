@@ -74,7 +74,9 @@ internal static class Migrations
         group.Resume(decision);
     }
 
-    /// <summary>Whether each subscribed partition has a reader. A classic leader may not have noticed the newest ones.</summary>
+    /// <summary>
+    /// Returns whether every subscribed partition is assigned. A classic group leader may have missed newly created partitions.
+    /// </summary>
     private static bool IsFullyAssigned(ConsumerGroup group, MetadataImage image) =>
         !group.IsHeldIn(image)
         && group.Members.Sum(member => group.WantedBy(member, image).Count())
@@ -131,8 +133,8 @@ internal static class Migrations
     }
 
     /// <summary>
-    /// Converts a stable group without a rebalance, when its last member of the new protocol returns as a static classic one. That member
-    /// becomes the leader. Null if the group stays as it is.
+    /// Downgrades a stable group without a rebalance when its last consumer protocol member rejoins as a static classic member. That member
+    /// becomes the leader. Returns null if the group cannot be downgraded.
     /// </summary>
     public static ClassicGroup? TryDowngradeInPlace(ConsumerGroup group, string memberId, GroupDecisionBuilder decision) =>
         group.IsReconciled && IsFullyAssigned(group, decision.Image) ? Downgrade(group, memberId, decision) : null;

@@ -14,7 +14,9 @@ namespace LogCluster.Coordinators.Groups.Consumer;
 /// </summary>
 internal sealed class RegexResolver
 {
-    /// <summary>The limit of work for one regular expression: about half a second, and enough for a hundred thousand topics.</summary>
+    /// <summary>
+    /// The step limit for resolving one regular expression. It takes about half a second, and suffices for 100,000 topics.
+    /// </summary>
     private const long StepsMax = 50_000_000;
 
     /// <summary>The minimum interval between resolutions, so that a burst of new topics causes only one.</summary>
@@ -40,7 +42,7 @@ internal sealed class RegexResolver
         }
     }
 
-    /// <summary>Returns the error for an expression whose last attempt ran out of steps; otherwise null.</summary>
+    /// <summary>Returns an error if the last resolution of this regular expression exceeded the step limit; otherwise null.</summary>
     public Fault? FaultOf(string regex) =>
         _attempts.GetValueOrDefault(regex)?.IsOutOfSteps == true
             ? new(ErrorCode.InvalidRegularExpression, "SubscribedTopicRegex takes too long to match. Simplify it, or list the topics.")

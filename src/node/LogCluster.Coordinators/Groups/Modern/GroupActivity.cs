@@ -10,7 +10,7 @@ internal sealed class GroupActivity
 {
     private readonly Dictionary<(string MemberId, MemberTimeout Kind), HostTimer> _timers = [];
 
-    /// <summary>Whether the group was deleted or changed its type. Late background results must not recreate it.</summary>
+    /// <summary>Whether the group was deleted or converted to another group type. Late background results must not recreate it.</summary>
     public bool HasEnded { get; private set; }
 
     /// <summary>Whether a target assignment is waiting for its interval, or is being computed outside the state machine loop.</summary>

@@ -23,7 +23,7 @@ internal static class Membership
                 : new(ErrorCode.FencedInstanceId, $"Member {Excerpt.Of(owner.Id)} has taken over instance id {Excerpt.Of(instanceId!)}.");
         }
 
-        /// <summary>Checks a join. Null if the member may join. A member that repeats its join always may.</summary>
+        /// <summary>Validates a join. Returns the error, or null if the member may join. A repeated join is always accepted.</summary>
         /// <param name="mayEvict">The classic protocol cannot release an instance id, so there the newest client wins.</param>
         public Fault? CheckJoin(string memberId, string? instanceId, GroupDecisionBuilder decision, bool mayEvict = false)
         {
@@ -72,7 +72,7 @@ internal static class Membership
             decision.Context.OnJoined(group.Id, member.Client);
         }
 
-        /// <summary>Writes the next current assignment of a member.</summary>
+        /// <summary>Persists a member's updated current assignment.</summary>
         public void Advance(TMember member, GroupDecisionBuilder decision)
         {
             decision.Apply(group.Records.CurrentAssignment(member.Id, member));
@@ -135,8 +135,8 @@ internal static class Membership
             );
 
     /// <summary>
-    /// The error for a heartbeat that finds no group of its type. The group may have expired or been downgraded while the member was away.
-    /// Clients join again after UNKNOWN_MEMBER_ID, but stop permanently after GROUP_ID_NOT_FOUND.
+    /// Returns the error for a heartbeat whose group is missing or has another type. The group may have expired or been downgraded while
+    /// the member was away. Clients join again after UNKNOWN_MEMBER_ID, but stop permanently after GROUP_ID_NOT_FOUND.
     /// </summary>
     public static Fault NoGroup(string groupId, Group? found, string type, int epoch)
     {
@@ -144,7 +144,7 @@ internal static class Membership
         return epoch > 0 && found is not ModernGroup ? fault with { Code = ErrorCode.UnknownMemberId } : fault;
     }
 
-    /// <summary>Checks the fields that all kinds of heartbeats have; null if they are valid.</summary>
+    /// <summary>Validates the fields common to all heartbeat types. Returns an error message, or null if they are valid.</summary>
     public static string? FlawOf(string groupId, string memberId, int epoch, string? instanceId, string? rackId) =>
         epoch switch
         {

@@ -28,7 +28,9 @@ internal abstract class ModernGroup(string id) : Group(id)
     /// <summary>The group epoch for which the target assignment was computed.</summary>
     public int AssignmentEpoch { get; protected set; } = InitialEpoch;
 
-    /// <summary>When the target assignment was computed; 0 if the next one need not wait (KIP-1263).</summary>
+    /// <summary>
+    /// The time at which the target assignment was computed; 0 if the next assignment may be computed immediately (KIP-1263).
+    /// </summary>
     public long AssignedAtMs { get; protected set; }
 
     /// <summary>The timestamp of the last record of the group.</summary>
@@ -69,7 +71,7 @@ internal abstract class ModernGroup(string id) : Group(id)
 
     public override void Delete(long wallClockMs) => Activity.End();
 
-    /// <summary>Computes the metadata hash, which changes with the <see cref="TopicHashes"/> and with a pause.</summary>
+    /// <summary>Computes the metadata hash from the <see cref="TopicHashes"/> and the group's pause status.</summary>
     public long HashOfTopics(MetadataImage image) => WithPause(TopicHashes.Of(TopicsIn(image), image), image);
 
     /// <summary>Whether <see cref="MetadataHash"/> matches the image, whichever coordinator has stored it.</summary>
@@ -126,7 +128,8 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     public TTarget? TargetOf(string memberId) => _targets.GetValueOrDefault(memberId);
 
     /// <summary>
-    /// Copies the input of the assignor. The returned function may run on any thread, and gives a target for each member id.
+    /// Captures the assignor's input, and returns a function that computes each member id's target assignment. The function may run on any
+    /// thread.
     /// </summary>
     public abstract Func<IReadOnlyDictionary<string, TTarget>> PlanAssignment(GroupDecisionBuilder decision);
 
@@ -141,7 +144,7 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
 
     protected virtual bool AwaitsAssignment(TMember member) => IsAssigning || member.State == MemberState.Unreleased;
 
-    /// <summary>The record of the next group epoch.</summary>
+    /// <summary>Builds the record that stores a new group epoch.</summary>
     public virtual StateRecord EpochRecord(int epoch, GroupDecisionBuilder decision) => Records.Epoch(epoch, HashOfTopics(decision.Image));
 
     /// <summary>Called after members have left or been fenced, and the group epoch has been bumped.</summary>
@@ -243,7 +246,9 @@ internal abstract class ModernGroup<TMember, TTarget>(string id) : ModernGroup(i
     }
 }
 
-/// <summary>Creates the five records that every kind of <see cref="ModernGroup"/> has, for one group. Null gives the tombstone.</summary>
+/// <summary>
+/// Builds the five record types common to every <see cref="ModernGroup"/>, for one group. A null value produces a tombstone.
+/// </summary>
 internal interface IModernRecords<in TMember, in TTarget>
 {
     StateRecord Epoch(int? epoch, long metadataHash);

@@ -104,7 +104,7 @@ internal abstract class OwningGroup<TMember, T>(string id) : ModernGroup<TMember
     where TMember : OwningMember<T>, new()
     where T : IComparable<T>
 {
-    /// <summary>The part of its target assignment that the member still wants.</summary>
+    /// <summary>Returns the part of a member's target assignment that it still subscribes to.</summary>
     public virtual IEnumerable<T> WantedBy(TMember member, MetadataImage image) => TargetOf(member.Id) ?? ValueSet<T>.Empty;
 
     /// <summary>Returns whether another member owns the partition or task, so that this member must wait for its revocation.</summary>
@@ -125,7 +125,7 @@ internal abstract record OwningMember<T> : ModernMember
 {
     public static readonly ImmutableSortedDictionary<T, int> Nothing = ImmutableSortedDictionary<T, int>.Empty;
 
-    /// <summary>The items that the member owns, each with the epoch in which it got it (KIP-1251).</summary>
+    /// <summary>The member's partitions or tasks, each with the epoch in which it was assigned (KIP-1251).</summary>
     public ImmutableSortedDictionary<T, int> Assigned { get; init; } = Nothing;
 
     /// <summary>The partitions or tasks pending revocation. The member owns them until it confirms the revocation.</summary>

@@ -39,7 +39,7 @@ internal static class TopicHashes
         return unchecked((long)hash.GetCurrentHashAsUInt64());
     }
 
-    /// <summary>Computes the hash that release 0.11.0 stores.</summary>
+    /// <summary>Computes the metadata hash with the algorithm of release 0.11.0.</summary>
     public static long OfRelease011(IEnumerable<TopicImage> topics)
     {
         var hash = 0UL;

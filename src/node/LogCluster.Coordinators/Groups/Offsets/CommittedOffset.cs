@@ -47,7 +47,9 @@ internal sealed record CommittedOffset(
 
     public bool BelongsToOtherTopic(Uuid topicId) => !TopicId.IsZero && !topicId.IsZero && TopicId != topicId;
 
-    /// <summary>True when the retention time has passed (KIP-211). <paramref name="sinceMs"/> is when it started.</summary>
+    /// <summary>
+    /// Returns whether this offset's retention period, which started at <paramref name="sinceMs"/>, has elapsed (KIP-211).
+    /// </summary>
     public bool IsExpired(long wallClockMs, long sinceMs, long retentionMs) =>
         ExpireTimestampMs is { } expireMs ? wallClockMs >= expireMs : wallClockMs - sinceMs >= retentionMs;
 }

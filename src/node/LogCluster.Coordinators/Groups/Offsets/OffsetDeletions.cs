@@ -42,7 +42,8 @@ internal static class OffsetDeletions
     }
 
     /// <summary>
-    /// Deletes all offsets of a group, including those of open transactions. False when there are more than fit into one decision.
+    /// Deletes all offsets of a group, including pending transactional offsets. Returns false if the tombstones do not all fit into one
+    /// decision.
     /// </summary>
     public static bool DeleteAll(GroupEntry entry, PendingOffsets pending, GroupDecisionBuilder decision)
     {
@@ -62,7 +63,7 @@ internal static class OffsetDeletions
         return true;
     }
 
-    /// <summary>Deletes the offsets of deleted topics whose records come before <paramref name="beforeOffset"/>.</summary>
+    /// <summary>Deletes the offsets that were committed for deleted topics before the log offset <paramref name="beforeOffset"/>.</summary>
     public static void DeleteTopics(
         GroupEntry entry,
         PendingOffsets pending,
@@ -99,7 +100,7 @@ internal static class OffsetDeletions
     }
 }
 
-/// <summary>Decides DeleteGroups: deletes a group without members and its offsets.</summary>
+/// <summary>Decides DeleteGroups: deletes an empty group together with its offsets.</summary>
 internal static class GroupDeletions
 {
     public static DeleteGroupsResponse.DeletableGroupResult Decide(

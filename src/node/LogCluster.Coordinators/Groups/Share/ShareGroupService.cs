@@ -93,14 +93,16 @@ public sealed class ShareGroupService(GroupCoordinator coordinator, IShareStates
         });
     }
 
-    /// <summary>Deletes the states of an empty group for these topics, or for all. Errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND.</summary>
+    /// <summary>
+    /// Deletes an empty share group's state for the given topics, or for all topics. Errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND.
+    /// </summary>
     /// <param name="topicIds">Null for all topics, before the group itself is deleted.</param>
     public Task<Fault?> DeleteOffsetsAsync(string groupId, IReadOnlyList<Uuid>? topicIds) =>
         ChangeAsync(groupId, creates: false, (group, decision) =>
             group.Changes.Begin(group, new Dictionary<TopicIdPartition, long>(), topicIds ?? group.Partitions.TopicIds, decision)
         );
 
-    /// <summary>Adds a change of the start offsets to the history, after it was made.</summary>
+    /// <summary>Records a completed start offset change in the group's offset history.</summary>
     public Task<ErrorCode> NoteChangeAsync(string groupId, IReadOnlyList<OffsetChangeValue.Move> moves, Requester requester) =>
         coordinator.RunAsync(
             groupId,

@@ -7,7 +7,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups.Share;
 
-/// <summary>Converts between a share group and Kafka's records of it.</summary>
+/// <summary>Converts between a share group's state and its Kafka-format records.</summary>
 internal sealed class ShareRecords(string groupId) : IModernRecords<ShareMember, ValueSet<TopicIdPartition>>
 {
     /// <summary>Returns the id of the share group that a record belongs to; null for a key of another kind of group.</summary>

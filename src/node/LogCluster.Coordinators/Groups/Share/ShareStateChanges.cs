@@ -13,7 +13,7 @@ namespace LogCluster.Coordinators.Groups.Share;
 /// </summary>
 internal sealed class ShareStateChanges
 {
-    /// <summary>How long a change may stay unfinished, in case its last step never comes. That is longer than its calls can take.</summary>
+    /// <summary>The timeout for a state change whose last step never runs. It exceeds the maximum duration of the change's calls.</summary>
     private const int LeaseMs = 20_000;
 
     private StateChange? _running;
@@ -100,7 +100,7 @@ internal sealed class ShareStateChanges
         topic is null ? [] : PartitionLists.Of(topic.Id, topic.Partitions.Keys);
 }
 
-/// <summary>The work of the share coordinators for one change of a group. Immutable.</summary>
+/// <summary>The share state operations that the share coordinators must perform for one group change. Immutable.</summary>
 /// <param name="IsSkip">Whether the offsets identify single records to discard, rather than new start offsets.</param>
 internal sealed record StateChange(
     string GroupId,

@@ -18,8 +18,7 @@ internal sealed class StreamsGroup(string id) : OwningGroup<StreamsMember, Strea
     private bool _isValidated;
 
     /// <summary>
-    /// The progress of tasks that the members have reported, by member id. No record has it, so a new coordinator waits for the next
-    /// reports.
+    /// The task progress that members have reported, by member id. It is not persisted, so a new coordinator waits for the next reports.
     /// </summary>
     private readonly Dictionary<string, TaskProgress> _progress = new(StringComparer.Ordinal);
 

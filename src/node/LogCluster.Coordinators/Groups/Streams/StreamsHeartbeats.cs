@@ -186,7 +186,7 @@ internal static class StreamsHeartbeats
     }
 }
 
-/// <summary>A valid StreamsGroupHeartbeat. A missing field has not changed.</summary>
+/// <summary>A validated StreamsGroupHeartbeat request. An omitted field is unchanged.</summary>
 /// <param name="Topology">Set exactly when the member joins.</param>
 internal sealed record StreamsHeartbeat(
     StreamsGroupHeartbeatRequest Request,

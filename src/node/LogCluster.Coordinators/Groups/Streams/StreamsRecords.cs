@@ -6,7 +6,7 @@ using LogCluster.StateMachines;
 
 namespace LogCluster.Coordinators.Groups.Streams;
 
-/// <summary>Converts between a streams group and Kafka's records of it.</summary>
+/// <summary>Converts between a streams group's state and its Kafka-format records.</summary>
 internal sealed class StreamsRecords(string groupId) : IModernRecords<StreamsMember, ValueSet<StreamsTask>>
 {
     /// <summary>The stored value of the first member state. Streams records number member states from 1.</summary>

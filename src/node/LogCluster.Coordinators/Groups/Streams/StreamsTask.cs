@@ -23,7 +23,7 @@ internal enum TaskRole
     Warmup,
 }
 
-/// <summary>Converts between tasks and the lists, one for each role, in which messages and records hold them.</summary>
+/// <summary>Converts between tasks and the per-role task lists in messages and records.</summary>
 internal static class TaskLists
 {
     public static IEnumerable<StreamsTask> Of(string subtopology, List<int> partitions, TaskRole role) =>

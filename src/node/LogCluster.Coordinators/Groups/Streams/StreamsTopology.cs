@@ -42,7 +42,7 @@ internal sealed class StreamsTopology(StreamsGroupTopologyValue value)
         where task.Partition < image.FindTopic(topic)?.Partitions.Count
         select new TopicPartition(topic, task.Partition);
 
-    /// <summary>Checks the topology; null if a group can run it once its topics exist.</summary>
+    /// <summary>Validates the topology. Returns the error, or null if the topology can run once its topics exist.</summary>
     public Fault? Validate()
     {
         if (Value.Subtopologies.Exists(part => part.SourceTopicRegex.Count > 0))

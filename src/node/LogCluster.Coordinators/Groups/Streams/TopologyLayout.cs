@@ -70,7 +70,7 @@ internal sealed class TopologyLayout
     /// <summary>Returns the number of tasks of a subtopology; 0 for an unknown one.</summary>
     public int TaskCountOf(string subtopology) => Topology.InputsOf(subtopology).Select(PartitionCountOf).DefaultIfEmpty().Max();
 
-    /// <summary>The active tasks; none while there is a problem.</summary>
+    /// <summary>Returns the topology's active tasks; empty while the topology cannot run.</summary>
     public ValueSet<StreamsTask> Tasks(bool onlyStateful) =>
         new(
             from part in Topology.Value.Subtopologies
