@@ -67,19 +67,23 @@ public sealed class ReplicaFetcherTests
 
         // A new partition causes two overlapping fetches, so the first response wakes the fetcher while it awaits the second. After some
         // wakeups, its thread stands still until the long poll has ended.
-        preempt = () =>
+        void Preempt()
         {
             if (cluster.World.Random.Next(2) == 0)
                 cluster.World.RunFor(TimeSpan.FromSeconds(1));
-        };
+        }
+
         cluster.Run(1, async connection =>
         {
             for (var i = 0; i < 20; i++)
             {
+                preempt = Preempt;
                 var request = Requests.CreateTopic($"other{i}", partitions: -1);
                 (request.Topics[0].ReplicationFactor, request.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1, 2] }]);
                 await connection.CallAsync(request, Requests.CreateTopicsVersion);
-                await trial.WaitAsync(4);
+                await trial.WaitAsync(3);
+                preempt = null;
+                await trial.WaitAsync(2);
                 Assert.Equal(ErrorCode.None, (await connection.ProduceAsync(Trial.Topic, Batches.Of("a"))).ErrorCode);
             }
         });

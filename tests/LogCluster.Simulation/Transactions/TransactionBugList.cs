@@ -30,7 +30,7 @@ public static class TransactionBugList
         ["outcome-of-a-repeated-end-not-compared"] = OfRules(new AcceptsAnyOutcome()),
         ["markers-with-the-epoch-of-the-records"] = OfRules(new KeepsEpoch()),
         ["transactions-never-time-out"] = OfRules(new NeverTimesOut()),
-        ["replaced-epoch-not-stored"] = OfRules(new ForgetsReplacedEpoch()),
+        ["loaded-replaced-epochs-differ"] = OfRules(new ForgetsReplacedEpoch()),
         ["last-epoch-exceeded"] = OfRules(new NeverExhausted()),
         ["next-coordinator-sends-no-markers"] = OfRules(new SendsMarkersOnce()),
         ["read-committed-reads-open-transactions"] = ClusterBug.OfRules(new ReadsToHighWatermark()),
