@@ -36,14 +36,18 @@ public sealed class BackupRepository(BucketAddress address, IObjectStore store, 
 
     /// <summary>Lists the names directly below a key prefix.</summary>
     /// <param name="isLong">The listing may have hundreds of thousands of names.</param>
-    public async Task<List<string>> ListAsync(string prefix, bool isLong = false)
+    public async Task<List<string>> ListAsync(string prefix, bool isLong = false) =>
+        (await ListObjectsAsync(prefix, isLong)).ConvertAll(one => one.Name);
+
+    /// <summary>As <see cref="ListAsync"/>, with the length of each object.</summary>
+    public async Task<List<ListedObject>> ListObjectsAsync(string prefix, bool isLong)
     {
-        List<string> names = [];
+        List<ListedObject> listed = [];
         await CallAsync(
-            async deadline => names = await store.ListAsync(address.KeyPrefix + prefix, deadline),
+            async deadline => listed = await store.ListAsync(address.KeyPrefix + prefix, deadline),
             isLong ? ListTimeout : RequestTimeout
         );
-        return names;
+        return listed;
     }
 
     public async Task PutAsync(string key, ReadOnlyMemory<byte> bytes)

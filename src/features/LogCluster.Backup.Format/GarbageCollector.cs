@@ -5,7 +5,7 @@ namespace LogCluster.Backup.Format;
 
 /// <summary>
 /// Finds the objects that the retained restore points reference (mark), reports the missing ones, and deletes all others (sweep). It
-/// streams the indexes, and stores one hash per live object. An instance serves one collection.
+/// streams the indexes, and stores one hash and length per live object. An instance serves one collection.
 /// <para>
 /// A restore point whose round directly follows its predecessor's references only that predecessor's objects and those of its own round. So
 /// only the first restore point of each consecutive run must be read.
@@ -18,7 +18,7 @@ public sealed class GarbageCollector(BackupArchive archive)
     private readonly Dictionary<Uuid, Marks> _topics = [];
     private readonly HashSet<RoundId> _unreadRounds = [];
 
-    /// <summary>The number of referenced objects that are missing, and of unreadable indexes. Valid after the sweep.</summary>
+    /// <summary>The number of missing or truncated objects, and of unreadable indexes. Valid after the sweep.</summary>
     public int MissingCount => _topics.Values.Sum(marks => marks.Unseen.Count + marks.Unreadable.Count);
 
     /// <summary>Why a deletion has failed; null if none has. After a failure the collector deletes nothing, but still checks.</summary>
@@ -58,9 +58,13 @@ public sealed class GarbageCollector(BackupArchive archive)
             if (!directory.EndsWith('/') || !Uuid.TryParse(directory[..^1], out var id))
                 continue;
             var marks = _topics.GetValueOrDefault(id) ?? new();
-            var names = await archive.Repository.ListAsync(archive.TopicsPrefix + directory, isLong: true);
-            var garbage = names.FindAll(name => marks.Unreadable.Count == 0 && !marks.Unseen.Contains(HashOf(name)) && IsOld(name));
-            marks.Unseen.ExceptWith(names.Select(HashOf));
+            var listed = await archive.Repository.ListObjectsAsync(archive.TopicsPrefix + directory, isLong: true);
+            var garbage = listed
+                .Select(one => one.Name)
+                .Where(name => marks.Unreadable.Count == 0 && !marks.Unseen.ContainsKey(HashOf(name)) && IsOld(name))
+                .ToList();
+            foreach (var whole in listed.Where(one => one.LengthBytes >= marks.Unseen.GetValueOrDefault(HashOf(one.Name))))
+                marks.Unseen.Remove(HashOf(whole.Name));
             await DeleteAsync(archive.TopicsPrefix + directory, garbage);
         }
 
@@ -77,7 +81,7 @@ public sealed class GarbageCollector(BackupArchive archive)
         if (marks.Unseen.Count == 0)
             return damaged;
         await foreach (var page in new ExtentIndex(archive, topic).ReadWholeAsync((gap, _) => damaged.Add(gap.Partition)))
-            damaged.UnionWith(page.Where(extent => marks.Unseen.Contains(HashOf(extent.Pack))).Select(extent => extent.Partition));
+            damaged.UnionWith(page.Where(extent => marks.Unseen.ContainsKey(HashOf(extent.Pack))).Select(extent => extent.Partition));
         return damaged;
     }
 
@@ -106,9 +110,10 @@ public sealed class GarbageCollector(BackupArchive archive)
             try
             {
                 var extents = await new ExtentIndex(archive, topic).ReadAsync(index);
-                marks.Unseen.UnionWith(extents.Where(extent => extent.LengthBytes > 0).Select(extent => HashOf(extent.Pack)));
+                foreach (var extent in extents.Where(extent => extent.LengthBytes > 0))
+                    marks.Require(HashOf(extent.Pack), extent.Position + extent.LengthBytes);
                 if (index is not null)
-                    marks.Unseen.Add(HashOf(index.Name));
+                    marks.Require(HashOf(index.Name), lengthBytes: 0);
             }
             catch (InvalidDataException)
             {
@@ -134,11 +139,13 @@ public sealed class GarbageCollector(BackupArchive archive)
 
     private sealed class Marks
     {
-        /// <summary>The hashes of the live objects that no listing has shown yet.</summary>
-        public HashSet<ulong> Unseen { get; } = [];
+        /// <summary>The minimum length, by name hash, of each live object that no listing has shown with that length yet.</summary>
+        public Dictionary<ulong, int> Unseen { get; } = [];
 
         public HashSet<string> Unreadable { get; } = new(StringComparer.Ordinal);
 
         public SavedTopic? Last { get; set; }
+
+        public void Require(ulong hash, int lengthBytes) => Unseen[hash] = Math.Max(lengthBytes, Unseen.GetValueOrDefault(hash));
     }
 }

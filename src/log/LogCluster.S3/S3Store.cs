@@ -130,11 +130,11 @@ public sealed class S3Store(S3Address location) : IObjectStore
             cancellation
         );
 
-    public Task<List<string>> ListAsync(string prefix, CancellationToken cancellation) =>
+    public Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation) =>
         RetrySilentAsync(
             async (client, onProgress, attempt) =>
             {
-                var names = new List<string>();
+                var listed = new List<ListedObject>();
                 var request = new ListObjectsV2Request
                 {
                     BucketName = location.Bucket,
@@ -145,11 +145,13 @@ public sealed class S3Store(S3Address location) : IObjectStore
                 {
                     var page = await client.ListObjectsV2Async(request, attempt);
                     onProgress();
-                    var keys = (page.S3Objects ?? []).Select(found => found.Key).Concat(page.CommonPrefixes ?? []);
-                    names.AddRange(keys.Select(key => key[prefix.Length..]));
+                    listed.AddRange(
+                        (page.S3Objects ?? []).Select(one => new ListedObject(one.Key[prefix.Length..], one.Size ?? long.MaxValue))
+                    );
+                    listed.AddRange((page.CommonPrefixes ?? []).Select(key => new ListedObject(key[prefix.Length..], 0)));
                     request.ContinuationToken = page.IsTruncated == true ? page.NextContinuationToken : null;
                 } while (request.ContinuationToken is not null);
-                return names;
+                return listed;
             },
             cancellation
         );

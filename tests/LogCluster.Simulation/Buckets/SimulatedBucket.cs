@@ -89,16 +89,18 @@ public sealed class SimulatedBucket(SimulatedWorld world)
             return count;
         }
 
-        public async Task<List<string>> ListAsync(string prefix, CancellationToken cancellation)
+        public async Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation)
         {
-            var names = new List<string>();
+            var listed = new List<ListedObject>();
             var below =
                 from key in bucket.Objects.Keys
                 where key.StartsWith(prefix, StringComparison.Ordinal)
                 let slash = key.IndexOf('/', prefix.Length)
-                select key[prefix.Length..(slash < 0 ? key.Length : slash + 1)];
-            await CallAsync(prefix, isChange: false, () => names.AddRange(below.Distinct(StringComparer.Ordinal)), cancellation);
-            return names;
+                select slash < 0
+                    ? new ListedObject(key[prefix.Length..], bucket.Objects[key].Length)
+                    : new ListedObject(key[prefix.Length..(slash + 1)], 0);
+            await CallAsync(prefix, isChange: false, () => listed.AddRange(below.Distinct()), cancellation);
+            return listed;
         }
 
         public Task DeleteAsync(string key, CancellationToken cancellation) =>

@@ -79,15 +79,29 @@ public sealed class DirectoryStore(IDisk disk, string root) : IObjectStore
         }
     }
 
-    public async Task<List<string>> ListAsync(string prefix, CancellationToken cancellation)
+    public async Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation)
     {
         using var call = _calls.Begin(prefix, cancellation);
-        return await call.RunAsync<List<string>>(() =>
+        return await call.RunAsync<List<ListedObject>>(() =>
         {
             var directory = Path.GetDirectoryName(PathOf(prefix + "any"))!;
-            return disk.DirectoryExists(directory)
-                ? [.. disk.ListFiles(directory), .. disk.ListDirectories(directory).Select(name => name + '/')]
-                : [];
+            if (!disk.DirectoryExists(directory))
+                return [];
+            var listed = disk.ListDirectories(directory).Select(name => new ListedObject(name + '/', 0)).ToList();
+            foreach (var name in disk.ListFiles(directory))
+            {
+                var path = Path.Combine(directory, name);
+                try
+                {
+                    listed.Add(new(name, disk.Stat(path).LengthBytes));
+                }
+                catch (IOException) when (!disk.FileExists(path))
+                {
+                    // Another broker has renamed or deleted the file since the listing.
+                }
+            }
+
+            return listed;
         });
     }
 

@@ -18,10 +18,10 @@ public interface IObjectStore : IDisposable
     Task<int> ReadAsync(string key, long position, Memory<byte> destination, CancellationToken cancellation);
 
     /// <summary>
-    /// Lists the names directly below a prefix, in any order. The prefix must be empty or end with a slash. Directory names end with a
+    /// Lists the objects directly below a prefix, in any order. The prefix must be empty or end with a slash. Directory names end with a
     /// slash.
     /// </summary>
-    Task<List<string>> ListAsync(string prefix, CancellationToken cancellation);
+    Task<List<ListedObject>> ListAsync(string prefix, CancellationToken cancellation);
 
     /// <summary>Deletes an object, if it exists.</summary>
     Task DeleteAsync(string key, CancellationToken cancellation);
@@ -29,6 +29,9 @@ public interface IObjectStore : IDisposable
     /// <summary>Deletes the parts of this key's incomplete uploads. Listings do not show them, but they incur storage costs.</summary>
     Task AbortPutsAsync(string key, CancellationToken cancellation);
 }
+
+/// <summary>An entry of a listing. The name is relative to the listed prefix, and a directory has the length 0.</summary>
+public readonly record struct ListedObject(string Name, long LengthBytes);
 
 /// <summary>
 /// The address of a bucket in S3 or an S3-compatible store. Null values come from the standard AWS configuration sources.
