@@ -50,6 +50,8 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
                 known.Add(topic);
         }
 
+        if (results.Response.Topics.Count > 0 && request.MemberId.Length > 0)
+            await IgnoreStaleAsync(request.GroupId, results.Response);
         if (known.Count == 0)
             return results.Response;
         request.Topics = known;
@@ -57,6 +59,17 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
         foreach (var topic in committed.Topics)
             results.Of(topic.Name, topic.TopicId).Partitions.AddRange(topic.Partitions);
         return results.Response;
+    }
+
+    /// <summary>
+    /// Clears a member's errors for topics that are being restored, and for deleted topics while its group is paused. The Java consumer
+    /// would retry such a stale commit for <c>max.poll.interval.ms</c> before it revokes its partitions.
+    /// </summary>
+    private async Task IgnoreStaleAsync(string groupId, OffsetCommitResponse rejected)
+    {
+        var isPaused = await groups.SummarizeAsync(groupId) is { IsHeld: true };
+        foreach (var topic in rejected.Topics.Where(topic => isPaused || metadata.Current.IsRestoring(topic.Name)))
+            topic.Partitions.ForEach(partition => partition.ErrorCode = ErrorCode.None);
     }
 
     /// <summary>The topic with name, id and existing partitions; null if none exists. The others get their errors here.</summary>

@@ -131,6 +131,8 @@ public static class RpcCalls
         new(RpcId.RestoreExtents, ClusterAction, BulkBytes, 2 * TransferSeconds, Idempotent);
     public static RpcCall<EmptyMessage, DiskSpaceResponse> DescribeDiskSpace { get; } =
         new(RpcId.DescribeDiskSpace, ClusterAction, SmallBytes, StepSeconds, Idempotent);
+    public static RpcCall<PauseSubscribersRequest, SubscriberList> PauseSubscribers { get; } =
+        new(RpcId.PauseSubscribers, ClusterAction, BulkBytes, StepSeconds, Idempotent);
 
     // From the backup coordinator to the active controller.
     public static RpcCall<RestoreMetadataRequest, EmptyMessage> RestoreMetadata { get; } =

@@ -1,3 +1,4 @@
+using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Protocol;
@@ -189,7 +190,7 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return new ShardPositions([.. positions], _table.MarkerEndOffset);
     }
 
-    /// <summary>Commits offsets from a backup. The group need not be empty, because no member can have read these partitions yet.</summary>
+    /// <summary>Commits offsets from a backup. The group need not be empty, because a <see cref="RestorePause"/> follows.</summary>
     public Decision<ErrorCode> RestorePositions(string groupId, IEnumerable<GroupPosition> positions)
     {
         var decision = DecisionFor(_table.Find(groupId));
@@ -202,6 +203,13 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         return decision.Reply(ErrorCode.None);
     }
 
+    /// <inheritdoc cref="RestorePause.Decide"/>
+    public Decision<SubscriberList?> PauseSubscribers(PauseSubscribersRequest request)
+    {
+        var decision = NewDecision(0);
+        return decision.Reply<SubscriberList?>(RestorePause.Decide(request, decision));
+    }
+
     /// <summary>Deletes the committed offsets of deleted topics, over the next turns.</summary>
     /// <param name="beforeOffset">The offset of the next record. Later commits are for topics that exist.</param>
     public Decision<NoReply> DeleteOffsetsOf(DeletedTopics topics, long beforeOffset)
@@ -209,8 +217,11 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         var decision = NewDecision(0);
         GroupSweep.Start([.. _table.All.Select(entry => entry.Id)], decision, (groupId, step) =>
         {
-            if (_table.Find(groupId) is { } entry)
-                OffsetDeletions.DeleteTopics(entry, _table.Pending, topics, beforeOffset, step);
+            if (_table.Find(groupId) is not { } entry)
+                return;
+            OffsetDeletions.DeleteTopics(entry, _table.Pending, topics, beforeOffset, step);
+            if (entry.Group is ClassicGroup classic)
+                StalePositions.OnDeleted(classic, topics, step.Image);
         });
         return decision.Reply(default(NoReply));
     }
