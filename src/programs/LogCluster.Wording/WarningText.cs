@@ -57,6 +57,9 @@ public static class WarningText
                 $"Deleting {w.Topic} deletes all committed offsets of all groups.",
             PlanWarning.InternalTopicDeleted w => $"{w.Topic} is an internal topic: transactions or queues lose their state.",
             PlanWarning.OffsetsLost w => $"Group {w.Group} loses its offsets here.",
+            PlanWarning.GroupOvertaken w =>
+                $"Group {w.Group} has not consumed all deleted records. With auto.offset.reset=latest, it also skips the remaining "
+                    + "records. To prevent that, stop or pause the group, and move it to the new start with logctl offsets reset.",
             PlanWarning.GroupsOffline w => $"The groups in {w.Partition} are offline, and were not checked.",
             PlanWarning.GroupsUnchecked w => $"{Plural.Of(w.Count, "group")} could not be checked, and may lose offsets here.",
             PlanWarning.ExchangeAffected w => $"An exchange may still have messages to deliver. See: logctl exchanges pending {w.Exchange}",

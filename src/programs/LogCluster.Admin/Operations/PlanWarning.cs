@@ -55,6 +55,9 @@ public abstract record PlanWarning
 
     public sealed record OffsetsLost(string Group) : PlanWarning;
 
+    /// <summary>A trim passes a group's committed offset, so its consumers apply <c>auto.offset.reset</c>.</summary>
+    public sealed record GroupOvertaken(string Group) : PlanWarning;
+
     /// <summary>So many groups could not be described, and may lose offsets too.</summary>
     public sealed record GroupsUnchecked(int Count) : PlanWarning;
 

@@ -31,6 +31,9 @@ public sealed class TopicTrim(AdminClient admin)
         // A log start offset never moves back.
         return new([.. targets.Keys.Select(id => new OffsetMove(id, starts[id].Offset, Math.Max(starts[id].Offset, targets[id])))])
         {
+            GroupWarnings = await CheckGroupsAsync(
+                targets.Where(one => one.Value > starts[one.Key].Offset && one.Value < ends[one.Key].Offset).ToDictionary()
+            ),
             Stalled = [.. targets.Keys.Where(id => ends[id].IsStalledEnd && targets[id] == ends[id].Offset)],
             Queues = (await new ManagementClient(admin.Cluster).StorageAsync()).FindAll(queue => topics.Contains(queue.Topic)),
         };
@@ -39,6 +42,29 @@ public sealed class TopicTrim(AdminClient admin)
     /// <summary>Trims as many partitions as it can.</summary>
     public async Task<TrimResult> ApplyAsync(TrimPlan plan) =>
         new(plan.Moves.Count, await admin.Topics.TrimAsync(new(plan.Moves.ToDictionary(move => move.Partition, move => move.To!.Value))));
+
+    /// <summary>Finds the visible consumer groups whose committed offsets are below the new log start offsets.</summary>
+    private async Task<List<PlanWarning>> CheckGroupsAsync(Dictionary<TopicPartition, long> starts)
+    {
+        if (starts.Count == 0)
+            return [];
+        // A trim frees full disks, so an offline coordinator must not fail it.
+        var (warnings, gaps) = await admin.Cluster.WithGapsAsync(async () =>
+        {
+            var groups = (await admin.Groups.DescribeVisibleAsync()).Groups.FindAll(group => !group.IsQueue);
+            return groups
+                .Zip(await admin.Commits.OfAsync(groups))
+                .Where(group => group.Second.Any(one => one.Value.Offset >= 0 && one.Value.Offset < starts.GetValueOrDefault(one.Key)))
+                .Select(group => new PlanWarning.GroupOvertaken(group.First.Group));
+        });
+        return
+        [
+            .. warnings,
+            .. gaps
+                .OfflineStates.Where(state => state.Kind == OfflineKind.Groups)
+                .Select(state => new PlanWarning.GroupsOffline(state.Name)),
+        ];
+    }
 }
 
 /// <summary>The log start offset of each selected partition before and after a trim.</summary>
@@ -57,7 +83,10 @@ public sealed record TrimPlan(IReadOnlyList<OffsetMove> Partitions)
             [
                 new PlanWarning.RecordsDeleted(Moves.Sum(move => move.To - move.From ?? 0), Moves.Count),
                 .. Queues.Select(queue => new PlanWarning.TopicOfQueue(queue, IsDeleted: false)),
+                .. GroupWarnings,
             ];
+
+    internal IReadOnlyList<PlanWarning> GroupWarnings { get; init; } = [];
 
     internal IReadOnlyList<AmqpQueueStorage> Queues { get; init; } = [];
 

@@ -118,6 +118,7 @@ internal static class ExecuteOption
                 !context.Get(execute)
                 || warning
                     is PlanWarning.GroupCreated
+                        or PlanWarning.GroupOvertaken
                         or PlanWarning.ChangeUndone
                         or PlanWarning.FinishedRecordsForgotten
                         or PlanWarning.OriginsFromHeaders
