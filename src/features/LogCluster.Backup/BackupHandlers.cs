@@ -34,6 +34,7 @@ public sealed class BackupHandlers(RpcTable table, Func<BackupService> service, 
         AddStep(RpcCalls.ReadShareStates, request => Coordinators.ReadSharesAsync(request.Shard));
         AddStep(RpcCalls.AwaitMarkers, request => Coordinators.AwaitMarkersAsync(request.Shard));
         AddStep(RpcCalls.ReadAllGroupOffsets, request => Coordinators.ReadAllGroupOffsetsAsync(request));
+        AddStep(RpcCalls.PauseSubscribers, request => Coordinators.PauseSubscribersAsync(request));
         AddStep(RpcCalls.PauseCommits, request => Coordinators.PauseCommitsAsync(request));
         AddStep(RpcCalls.ResumeCommits, request =>
             Task.FromResult(new ResumeCommitsResponse { WasPaused = Node.Transactions.Commits.Resume(request.LeaseId) })

@@ -5,7 +5,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
-using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
 
 namespace LogCluster.Backup.Restoring;
@@ -16,7 +15,7 @@ namespace LogCluster.Backup.Restoring;
 /// </summary>
 internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, RestorePlan plan)
 {
-    private const string HostsKey = "amqp.virtual.hosts";
+    private const string HostsKey = RestoreContents.HostsKey;
     private const string QuorumHostsKey = "amqp.quorum.virtual.hosts";
     private const string HostNotesKey = "amqp.virtual.host.notes";
 
@@ -34,8 +33,12 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         PlanVirtualHosts(isNewCluster);
         PlanTopicDefaults(saved.ToImmutableSortedDictionary(one => one.Key, one => one.Value ?? "", StringComparer.Ordinal), isNewCluster);
         if (!Selection.IsWide)
+        {
+            PlanHostAccess();
             return;
-        var permissions = Selection.Metadata.FindAll(IsInScope);
+        }
+
+        var permissions = Selection.Metadata.FindAll(plan.Contents.Includes);
         if (plan.Request.WithUsers == 1 || (plan.Request.WithUsers < 0 && isNewCluster))
             PlanAccess();
         else if (plan.Request.WithUsers < 0 && permissions.Count + plan.Point.UserCount > 0)
@@ -95,25 +98,17 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
 
     private void PlanVirtualHosts(bool isNewCluster)
     {
-        var wanted = Saved(HostsKey)
-            .Concat(Selection.Definitions.Exchanges.Select(exchange => exchange.VirtualHost))
-            .Where(host => Selection.Covers(ResourceNames.PrefixOf(host)))
-            .Concat(plan.Queues.Select(queue => queue.Target.VirtualHost));
-        if (wanted.Except(node.Config.AmqpVirtualHosts, StringComparer.Ordinal).ToList() is not [_, ..] missing)
+        if (plan.Contents.VirtualHosts.Except(node.Config.AmqpVirtualHosts, StringComparer.Ordinal).ToList() is not [_, ..] missing)
             return;
         Append(HostsKey, missing);
         // A new cluster gets the default queue types and the descriptions with the other broker settings.
         if (isNewCluster)
             return;
-        Append(QuorumHostsKey, Saved(QuorumHostsKey).FindAll(missing.Contains));
-        Append(HostNotesKey, Saved(HostNotesKey).FindAll(note => missing.Contains(Uri.UnescapeDataString(note.Split(':')[0]))));
-
-        List<string> Saved(string key) =>
-            [
-                .. ConfigDefinition.SplitList(
-                    Selection.Settings[ConfigResource.AllBrokers].FirstOrDefault(one => one.Name == key)?.Value ?? ""
-                ),
-            ];
+        Append(QuorumHostsKey, plan.Contents.BrokerListOf(QuorumHostsKey).FindAll(missing.Contains));
+        Append(
+            HostNotesKey,
+            plan.Contents.BrokerListOf(HostNotesKey).FindAll(note => missing.Contains(Uri.UnescapeDataString(note.Split(':')[0])))
+        );
 
         void Append(string key, List<string> entries)
         {
@@ -122,12 +117,29 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
         }
     }
 
+    /// <summary>Plans the permissions and limits of a single queue's virtual host.</summary>
+    private void PlanHostAccess()
+    {
+        var missing = SavedGrants().FindAll(record => !CatalogEntry.In(record).Any(IsSuperseded));
+        if (missing.Count == 0 || plan.Request.WithUsers == 0)
+            return;
+        if (plan.Request.WithUsers == 1)
+            plan.Access.AddRange(missing);
+        plan.Report.Notes.Add(
+            $"The virtual host lacks {missing.Count} of its saved permissions and limits. "
+                + (plan.Request.WithUsers == 1 ? "The restore adds them." : "To add them, restore the queue with --with-users.")
+        );
+    }
+
     private void PlanAccess()
     {
         var credentials = OpenCredentials();
         var permissions = SavedGrants();
         var entryCount = permissions.OfType<NoOpRecord>().Count();
-        plan.Access.AddRange([.. credentials.Where(IsInScope), .. permissions.Where(record => !CatalogEntry.In(record).Any(IsSuperseded))]);
+        plan.Access.AddRange([
+            .. credentials.Where(plan.Contents.Includes),
+            .. permissions.Where(record => !CatalogEntry.In(record).Any(IsSuperseded)),
+        ]);
         if (
             plan
                 .Access.OfType<UserScramCredentialRecord>()
@@ -154,7 +166,19 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     private List<IMetadataRecord> SavedGrants()
     {
         var grants = Selection.Metadata.Aggregate(AclImage.Empty, (acls, record) => acls.With(record));
-        return [.. grants.Records().Concat(Selection.Metadata.OfType<ClientQuotaRecord>()).Where(IsInScope)];
+        return [.. grants.Records().Concat(Selection.Metadata.OfType<ClientQuotaRecord>()).Where(plan.Contents.Includes).Where(HasUser)];
+
+        // The restore of a queue creates no users, and a later user of the same name must not inherit a permission.
+        bool HasUser(IMetadataRecord record) =>
+            Selection.IsWide
+            || CatalogEntry
+                .In(record)
+                .Select(entry => entry.Key.User)
+                .All(user =>
+                    user.Length == 0
+                    || image.Credentials.Users.ContainsKey(user)
+                    || image.Acls.Catalog.Find(new(CatalogKind.User, user)) is not null
+                );
     }
 
     private List<IMetadataRecord> OpenCredentials()
@@ -181,13 +205,13 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     /// <summary>Describes the saved users, ACLs and quotas in the scope that the cluster lacks.</summary>
     public IEnumerable<string> FindMissingAccess()
     {
-        if (!Selection.IsWide || plan.Request.WithUsers == 0)
+        if (plan.Request.WithUsers == 0 || (!Selection.IsWide && plan.Request.WithUsers < 0))
             yield break;
         const string Remedy = "Use --with-users to restore them, or --without-users to omit them.";
         var users = image.Credentials.Users;
         var userCount = plan
             .Point.UserHashes.Except(users.Keys.Select(SavedMetadata.HashOf))
-            .Count(hash => Selection.Scope == RestoreScope.All || hash == SavedMetadata.HashOf(plan.Request.Name));
+            .Count(hash => Selection.Scope == RestoreScope.All || (Selection.IsWide && hash == SavedMetadata.HashOf(plan.Request.Name)));
         if (userCount > 0 && !plan.Point.Credentials.IsEmpty)
             yield return $"The cluster lacks the credentials of {Plural.Of(userCount, "user")}, which require the key. {Remedy}";
         else if (userCount > 0 && plan.Request.WithUsers == 1)
@@ -218,19 +242,4 @@ internal sealed class ClusterPlanner(BackupContext node, MetadataImage image, Re
     private bool IsSuperseded(CatalogEntry entry) =>
         image.Acls.Catalog.Find(entry.Key) is not null
         || (entry.Key.Kind == CatalogKind.Tags && image.Credentials.Users.ContainsKey(entry.Key.User));
-
-    private bool IsInScope(IMetadataRecord record)
-    {
-        var (isAll, tenant) = (Selection.Scope == RestoreScope.All, plan.Request.Name);
-        return record switch
-        {
-            UserScramCredentialRecord user => isAll || user.Name == tenant,
-            NoOpRecord => isAll || CatalogEntry.In(record).All(entry => entry.Key.User == tenant || entry.Key.VirtualHost == tenant),
-            ClientQuotaRecord quota => isAll || QuotaImage.EntityOf(quota).User == tenant,
-            AccessControlEntryRecord acl => Selection.Covers(acl.ResourceName)
-                || acl.Principal == $"{Principal.User(tenant)}"
-                || acl.ResourceName.StartsWith(AmqpAclNames.Of(tenant), StringComparison.Ordinal),
-            _ => false,
-        };
-    }
 }

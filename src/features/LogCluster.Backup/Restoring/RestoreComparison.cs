@@ -1,55 +1,186 @@
 using LogCluster.Backup.Runtime;
 using LogCluster.Backup.Steps;
+using LogCluster.Metadata.Configuration;
+using LogCluster.Metadata.Controllers;
+using LogCluster.Node.Settings;
+using LogCluster.Protocol.MetadataRecords;
+using LogCluster.QueueService.Topologies;
+using LogCluster.Rules;
 using static LogCluster.Protocol.RestorePoint;
 
 namespace LogCluster.Backup.Restoring;
 
 /// <summary>
-/// Compares the cluster with the restore point after a restore, and reports what the cluster lacks. Later changes to the settings
-/// and groups of a surviving topic are only notes. Throws <see cref="IOException"/> if the cluster cannot be read.
+/// Compares the cluster with the <see cref="RestoreContents"/>, and reports what the cluster lacks. It ignores which steps were planned or
+/// executed, so it finds their omissions, also on a rerun. Settings and groups change in ordinary operation, so for a topic that has
+/// survived, or whose retention was resumed, those differences are only notes. An instance serves one comparison.
 /// </summary>
-internal sealed class RestoreComparison(BackupContext node, StepSender steps, RestorePlan plan)
+internal sealed class RestoreComparison(
+    BackupContext node,
+    StepSender steps,
+    RestorePlan plan,
+    MetadataImage image,
+    TopologyCache? topology
+)
 {
-    public async Task RunAsync()
+    private readonly Dictionary<string, SavedTopic> _saved = plan.Point.Topics.ToDictionary(topic => topic.Name, StringComparer.Ordinal);
+
+    /// <summary>The saved topics that the cluster has.</summary>
+    private readonly List<(SavedTopic Saved, TopicImage Found)> _topics = [];
+
+    public required HashSet<(string Group, string Topic, int Partition)> Offsets { get; init; }
+
+    public required ILookup<(string Group, Uuid TopicId, int Partition), SavedShare> Shares { get; init; }
+
+    private RestoreContents Contents => plan.Contents;
+
+    /// <summary>Adds the differences to the report. Throws <see cref="IOException"/> if the cluster cannot be read.</summary>
+    public static async Task RunAsync(BackupContext node, StepSender steps, RestorePlan plan)
     {
         var image = await node.FetchImageAsync();
-        var restored = plan.Topics.FindAll(topic => topic.Item.State == RestoreState.Restored);
-        await restored
-            .Select(topic => (topic.Saved, topic.Name))
-            .Concat(plan.PresentTopics)
-            .ForEachAsync(StepSender.StepsAtOnce, one => CompareRecordsAsync(one.Saved, one.Name, image));
-        await CompareEarlierRestoresAsync(image);
-        if (plan.PresentQueues.Count > 0)
-            plan.AddNotes("Existing queues are unchanged. To recover purged or acknowledged messages, restore a queue with --as.");
-        var offsets = (await steps.ReadGroupOffsetsAsync(image)).Select(one => (one.Group, one.Topic, one.Partition)).ToHashSet();
-        plan.AddDifferences(restored.SelectMany(topic => FindMissingOffsets(topic.Positions, topic.Name)));
-        var saved = plan.Point.Positions.ToLookup(position => position.Topic, StringComparer.Ordinal);
-        plan.AddNotes(plan.PresentTopics.SelectMany(one => FindMissingOffsets(saved[one.Saved.Name], one.Name)));
-        plan.AddNotes(
-            from topic in plan.PresentTopics
-            where image.FindTopic(topic.Saved.Id) is not null
-            from setting in plan.Selection.Settings[ConfigResource.Topic(topic.Name)]
-            where image.ConfigsOf(ConfigResource.Topic(topic.Name)).GetValueOrDefault(setting.Name) != setting.Value
-            select $"The existing topic {topic.Name} no longer has {setting.Name}={Excerpt.Of(setting.Value ?? "")}."
-        );
-        plan.AddDifferences(new ClusterPlanner(node, image, plan).FindMissingAccess());
-        if (plan.Point.Definitions.Count > 0)
-            plan.AddDifferences(CompareTopology(Definitions.Of(plan.Point), await Definitions.ReadAsync(node)));
-
-        IEnumerable<string> FindMissingOffsets(IEnumerable<SavedPosition> positions, string topic) =>
-            from position in positions
-            where position.Offset >= 0 && !offsets.Contains((position.Group, topic, position.Partition))
-            select $"The group {position.Group} lacks its committed offsets for {topic}.";
+        var offsets = await steps.ReadGroupOffsetsAsync(image);
+        var shards = plan.Point.Shares is [] ? [] : await steps.SendToShardsAsync(SystemTopic.ShareState, image, RpcCalls.ReadShareStates);
+        await new RestoreComparison(node, steps, plan, image, await Definitions.FindTopologyAsync(node))
+        {
+            Offsets =
+            [
+                .. offsets
+                    .Where(one => one.TopicId.IsZero || image.FindTopic(one.TopicId) is not null)
+                    .Select(one => (one.Group, one.Topic, one.Partition)),
+            ],
+            Shares = shards.SelectMany(shard => shard.Shares).ToLookup(one => (one.Group, one.TopicId, one.Partition)),
+        }.CompareAsync();
     }
 
+    private async Task CompareAsync()
+    {
+        foreach (var topic in Contents.Topics.Where(topic => !plan.HasFailed(topic.Id)))
+            CompareTopic(topic, Contents.NameOf(topic));
+        foreach (var queue in plan.Selection.Queues.Where(queue => !plan.HasFailed(queue.Id)))
+            CompareQueue(queue);
+        await _topics.ForEachAsync(StepSender.StepsAtOnce, topic => CompareRecordsAsync(topic.Saved, topic.Found));
+        await CompareEarlierRestoresAsync();
+        // A group with settings of its own keeps them.
+        foreach (var group in Contents.GroupSettingsOf(_topics.Where(one => IsFresh(one.Saved, one.Found.Name)).Select(one => one.Saved)))
+            CompareSettings(group, group.Key, isRequired: image.ConfigsOf(group.Key).IsEmpty);
+        plan.AddDifferences(
+            Contents
+                .VirtualHosts.Except(node.Config.AmqpVirtualHosts, StringComparer.Ordinal)
+                .Select(host => $"The virtual host {host} is missing.")
+        );
+        plan.AddDifferences(new TopologyComparison(plan, image, topology).FindDifferences());
+        plan.AddDifferences(new ClusterPlanner(node, image, plan).FindMissingAccess());
+    }
+
+    /// <summary>Returns whether a topic was restored from this restore point, and its retention is still paused.</summary>
+    private bool IsFresh(SavedTopic saved, string name) =>
+        image.RestoreSourceOf(name) == RestorePointSelector.SourceOf(plan.Archive, plan.Point, saved);
+
+    private void Report(bool isRequired, params IEnumerable<string> sentences)
+    {
+        if (isRequired)
+            plan.AddDifferences(sentences);
+        else
+            plan.AddNotes(sentences);
+    }
+
+    private void CompareTopic(SavedTopic saved, string name)
+    {
+        var isPresent = RestoreOrigin.IsPresent(name, saved.Id, image) && !image.IsRestoring(name);
+        // The schemas are merged into an existing registry topic.
+        if (!isPresent && name == RegistryCall.Topic && image.FindTopic(name) is not null)
+            return;
+        if (!isPresent || image.FindTopic(name) is not { } topic || topic.Partitions.Count < saved.Partitions.Count)
+        {
+            plan.AddDifferences($"The topic {name} is missing, or lacks partitions of the restore point.");
+            return;
+        }
+
+        _topics.Add((saved, topic));
+        var isFresh = IsFresh(saved, name);
+        var settings = Contents
+            .SettingsOf(saved, BucketSettings.IsServed(node.Config))
+            .Where(one =>
+                one.Name != QueueResources.IdKey && (name == saved.Name || !ExchangeSettings.TargetsOf(one.Name, one.Value).Any())
+            );
+        CompareSettings(settings, ConfigResource.Topic(name), isFresh);
+        Report(
+            isFresh,
+            from position in Contents.PositionsOf(saved)
+            where !Offsets.Contains((position.Group, name, position.Partition))
+            select $"The group {position.Group} lacks its committed offsets for {name}."
+        );
+        Report(
+            isFresh,
+            from share in Contents.SharesOf(saved)
+            where !HasState(share, share.Group, topic.Id)
+            select $"The share group {share.Group} lacks its acknowledgements for {name}."
+        );
+    }
+
+    private void CompareSettings(IEnumerable<ConfigRecord> saved, ConfigResource resource, bool isRequired)
+    {
+        var (current, kind) = (image.ConfigsOf(resource), resource.Type == ConfigResource.TopicType ? "topic" : "group");
+        foreach (var setting in saved.Where(one => current.GetValueOrDefault(one.Name) != one.Value))
+            Report(
+                isRequired && !current.ContainsKey(setting.Name),
+                $"The existing {kind} {resource.Name} no longer has {setting.Name}={Excerpt.Of(setting.Value ?? "")}."
+            );
+    }
+
+    private bool HasState(SavedShare saved, string group, Uuid topicId)
+    {
+        return Shares[(group, topicId, saved.Partition)].Any(current => StartOf(current) >= StartOf(saved));
+
+        static long StartOf(SavedShare share) => VersionPrefix.DecodeRecord<ShareSnapshotValue>(share.State, out _).StartOffset;
+    }
+
+    private void CompareQueue(QueueRecord saved)
+    {
+        if (RestoreOrigin.FindQueue(saved, Contents.NameOf(saved), topology, image) is not { } queue)
+        {
+            plan.AddDifferences($"The queue {Contents.NameOf(saved)} in {saved.VirtualHost} is missing.");
+            return;
+        }
+
+        foreach (var (savedName, name) in Selection.TopicsOf(saved).Zip(Selection.TopicsOf(queue.Record)).Where(_ => saved.OwnsTopic))
+            CompareTopic(_saved[savedName], name);
+        if (queue.Id == saved.Id)
+        {
+            plan.AddNotes("Existing queues are unchanged. To recover purged or acknowledged messages, restore a queue with --as.");
+            return;
+        }
+
+        var isFresh = image.RestoreSourceOf(queue.Record.Topic) is not null;
+        CompareSettings(Contents.GroupSettingsOf(saved), new(ConfigResource.GroupType, queue.Record.Resource), isFresh);
+        if (!Contents.SharesOf(saved).All(share => HasState(share, queue.Record.Resource, queue.Record.TopicId)))
+            Report(isFresh, $"The {queue} lacks its saved acknowledgements.");
+        if (Contents.Topology[saved.Id] is AmqpQueue { Options.DeadLetterExchange: not null } && queue.Options.DeadLetterExchange is null)
+            Report(!Contents.IsRenamed, $"No policy gives the {queue} its dead-letter exchange, so rejected messages are discarded.");
+        // A queue with a new serial has got copies of its delay queues, and its origin records their gaps.
+        if (queue.Record.RestoreSerial == saved.RestoreSerial && !Contents.DelayQueuesOf(saved).TrueForAll(IsRestoredWhole))
+            plan.AddDifferences(
+                $"The {queue} may lack delayed messages, because it was restored without them. Restore it again with --as."
+            );
+    }
+
+    private bool IsRestoredWhole(QueueRecord delayQueue) =>
+        Selection
+            .TopicsOf(delayQueue)
+            .All(name =>
+                RestoreOrigin.Of(name, image) is { HasGaps: false } origin
+                && origin.TopicId == _saved.GetValueOrDefault(name)?.Id
+                && !image.IsRestoring(name)
+            );
+
     /// <summary>Checks the topics that came from another restore point, whose end offsets new records may have advanced since.</summary>
-    private async Task CompareEarlierRestoresAsync(MetadataImage image)
+    private async Task CompareEarlierRestoresAsync()
     {
         var earlier =
-            from topic in plan.PresentTopics
-            let origin = RestoreOrigin.Of(topic.Name, image)
+            from topic in _topics
+            let origin = RestoreOrigin.Of(topic.Found.Name, image)
             where origin is not null && origin.TopicId == topic.Saved.Id && origin.TimeMs < plan.Point.TimeMs
-            group topic by origin.TimeMs;
+            group (topic.Saved, topic.Found.Name) by origin.TimeMs;
         foreach (var topics in earlier)
         {
             var used = await plan.Archive.ReadFirstAsync((await plan.Archive.ListPointsAsync()).Where(name => name.TimeMs == topics.Key));
@@ -63,76 +194,23 @@ internal sealed class RestoreComparison(BackupContext node, StepSender steps, Re
         }
     }
 
-    private async Task CompareRecordsAsync(SavedTopic saved, string name, MetadataImage image)
+    private async Task CompareRecordsAsync(SavedTopic saved, TopicImage topic)
     {
-        if (image.FindTopic(name) is not { } topic || topic.Partitions.Count < saved.Partitions.Count)
-        {
-            plan.AddDifferences($"The topic {name} lacks partitions of the restore point.");
-            return;
-        }
-
+        var name = topic.Name;
         if (RestoreOrigin.Of(name, image) is { HasGaps: true } origin && origin.TopicId == saved.Id)
             plan.AddDifferences($"The topic {name} has offset gaps, because --skip-damaged has omitted records.");
         if (RestoreOrigin.Of(name, image) is { HasDelayGaps: true } queue && queue.TopicId == saved.Id)
-            plan.AddDifferences($"The queue with the topic {name} may lack delayed messages, because --skip-damaged has omitted some.");
-        foreach (var led in saved.Partitions.GroupBy(partition => StepSender.LeaderOf(topic, partition.Index)))
+            plan.AddDifferences($"The queue with the topic {name} may lack delayed messages, because its restore has omitted some.");
+        foreach (var found in await steps.ReadOffsetRangesAsync(topic, saved.Partitions.Select(partition => partition.Index)))
         {
-            var marks = new CaptureOffsetsRequest.TopicMarks
-            {
-                Name = name,
-                Id = topic.Id,
-                Partitions = [.. led.Select(one => new SavedPartition { Index = one.Index, StartOffset = -1 })],
-            };
-            var result = (await steps.SendAsync(led.Key, RpcCalls.CaptureEndOffsets, new() { Topics = [marks] })).Topics[0];
-            if (result.Problem.Length > 0)
-                throw new IOException(result.Problem);
-            if (led.Zip(result.Partitions).Any(pair => Math.Min(pair.Second.StartOffset, pair.First.EndOffset) > pair.First.StartOffset))
+            var wanted = saved.Partitions[found.Index];
+            if (Math.Min(found.StartOffset, wanted.EndOffset) > wanted.StartOffset)
                 plan.AddNotes($"The existing topic {name} no longer has its oldest saved records. To recover them, restore it with --as.");
-            plan.AddDifferences(
-                from pair in led.Zip(result.Partitions)
-                where pair.Second.EndOffset < pair.First.EndOffset
-                select $"{name}-{pair.First.Index} ends at offset {pair.Second.EndOffset}, but the restore point ends at "
-                    + $"{pair.First.EndOffset}. To get the missing records, restore the topic with --as."
-            );
-        }
-    }
-
-    private IEnumerable<string> CompareTopology(Definitions saved, Definitions present)
-    {
-        var targets = new Dictionary<Uuid, Uuid>(plan.Selection.IsWide ? plan.PresentQueues : []);
-        var queues = present.Queues.Select(queue => queue.Id).ToHashSet();
-        foreach (var queue in plan.Queues.Where(queue => queue.Item.State == RestoreState.Restored))
-        {
-            if (!queues.Contains(queue.Target.Id))
-                yield return $"The queue {queue.Item.Name} is missing.";
-            else if (queue.Saved.Name == queue.Target.Name)
-                targets[queue.Saved.Id] = queue.Target.Id;
-        }
-
-        var byName = present.Exchanges.ToLookup(exchange => (exchange.VirtualHost, exchange.Name));
-        var exchanges = saved.Exchanges.ToDictionary(
-            one => one.Id,
-            one => (Saved: one, Present: byName[(one.VirtualHost, one.Name)].FirstOrDefault())
-        );
-        foreach (
-            var (exchange, found) in exchanges.Values.Where(one => plan.Selection.Covers(one.Saved.Resource) && !one.Saved.IsAutoDelete)
-        )
-        {
-            if (found?.Type == exchange.Type)
-                targets[exchange.Id] = found.Id;
-            else
-                yield return $"The exchange {exchange.Name} in {exchange.VirtualHost} is missing, or has another type.";
-        }
-
-        var bindings = present.Bindings.Select(binding => (binding.Source, binding.Target, binding.Key)).ToHashSet();
-        foreach (var binding in saved.Bindings)
-        {
-            if (
-                targets.TryGetValue(binding.Target, out var target)
-                && exchanges.TryGetValue(binding.Source, out var source)
-                && !bindings.Contains((source.Present?.Id ?? Uuid.Zero, target, binding.Key))
-            )
-                yield return $"The exchange {source.Saved.Name} lacks a binding with the routing key '{binding.Key}'.";
+            if (found.EndOffset < wanted.EndOffset)
+                plan.AddDifferences(
+                    $"{name}-{found.Index} ends at offset {found.EndOffset}, but the restore point ends at {wanted.EndOffset}. "
+                        + "To get the missing records, restore the topic with --as."
+                );
         }
     }
 }

@@ -17,11 +17,13 @@ internal sealed record RestorePlan(
 
     public List<PlannedQueue> Queues { get; } = [];
 
-    /// <summary>The selected topics that the cluster already has, each with its name there.</summary>
-    public List<(SavedTopic Saved, string Name)> PresentTopics { get; } = [];
+    public RestoreContents Contents { get; } = new(Request, Selection);
 
-    /// <summary>Maps the saved ids of the selected queues that the cluster already has to their current ids.</summary>
-    public Dictionary<Uuid, Uuid> PresentQueues { get; } = [];
+    /// <summary>The line in the report for each saved topic id and queue id, except for copies of delay queues.</summary>
+    public Dictionary<Uuid, BackupResponse.RestoreItem> Items { get; } = [];
+
+    /// <summary>A broker that still runs release 0.11.0; null without one.</summary>
+    public NodeId? OlderBroker { get; init; }
 
     /// <summary>The key that authenticates the restore point and decrypts its credentials; empty without one.</summary>
     public string Key { get; set; } = "";
@@ -39,6 +41,9 @@ internal sealed record RestorePlan(
     public SchemaRestore? Schemas { get; set; }
 
     public RestorePoint Point => Selection.Point;
+
+    /// <summary>Returns whether the report already shows a failure or a name conflict for a saved topic or queue.</summary>
+    public bool HasFailed(Uuid savedId) => Items.GetValueOrDefault(savedId) is { Problem.Length: > 0 };
 
     /// <summary>Reports what the cluster lacks. It replaces the list, which responses read concurrently.</summary>
     public void AddDifferences(params IEnumerable<string> sentences)
@@ -74,12 +79,17 @@ internal sealed record PlannedTopic(
 
     public List<SavedPosition> Positions { get; } = [];
 
-    public List<SavedShare> Shares { get; } = [];
-
     public bool IsPending => Item.State == RestoreState.Pending;
 }
 
 /// <summary>A queue that a restore declares.</summary>
 /// <param name="Target">The queue with its new id and names.</param>
 /// <param name="Topic">Null if the queue reads a topic that the cluster still has.</param>
-internal sealed record PlannedQueue(QueueRecord Saved, QueueRecord Target, PlannedTopic? Topic, BackupResponse.RestoreItem Item);
+internal sealed record PlannedQueue(QueueRecord Saved, QueueRecord Target, PlannedTopic? Topic, BackupResponse.RestoreItem Item)
+{
+    /// <summary>The hidden copies of delay queues that deliver its delayed messages.</summary>
+    public List<PlannedQueue> Copies { get; } = [];
+
+    /// <summary>Whether one of its delay queues cannot be copied.</summary>
+    public bool HasDelayGaps { get; set; }
+}

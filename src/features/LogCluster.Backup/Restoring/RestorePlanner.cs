@@ -17,8 +17,6 @@ namespace LogCluster.Backup.Restoring;
 /// </summary>
 internal sealed class RestorePlanner(BackupContext node, MetadataImage image, TopologyCache? topology, RestorePlan plan)
 {
-    private static readonly string[] TieringPrefixes = ["remote.", "local.retention."];
-
     private readonly Dictionary<string, SavedTopic> _saved = plan
         .Selection.Topics.Union(plan.Selection.DelayTopics)
         .ToDictionary(topic => topic.Name, StringComparer.Ordinal);
@@ -35,12 +33,16 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         var selector = new RestorePointSelector(node, request, report.Notes);
         var (archive, selection) = await selector.ChooseAsync();
         (report.BackupId, report.TimeMs) = (archive.Id, selection.Point.TimeMs);
-        var plan = new RestorePlan(request, selector.Address, archive, selection, report);
+        var plan = new RestorePlan(request, selector.Address, archive, selection, report)
+        {
+            OlderBroker = await steps.FindOlderBrokerAsync(),
+        };
         var planner = new RestorePlanner(node, image, await Definitions.FindTopologyAsync(node), plan);
         plan.AddDifferences(selector.Differences);
         planner.Authenticate();
         planner.PlanTopicsAndQueues();
         planner.PlanPositions(await steps.ReadGroupOffsetsAsync(image));
+        await new SubscriberPause(node, steps, plan).PreviewAsync();
         new ClusterPlanner(node, image, plan).Plan();
         plan.Schemas = await SchemaRestore.PlanAsync(node, plan);
         if (!request.IgnoresDiskSpace)
@@ -101,28 +103,33 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             throw new InvalidDataException(
                 $"replication factor {Request.ReplicationFactor} requires as many brokers, but the cluster has {image.Brokers.Count}"
             );
-        foreach (var topic in Selection.Topics.Where(topic => !Selection.IsOfQueue(ConfigResource.Topic(topic.Name))))
+        foreach (var topic in plan.Contents.Topics)
         {
             // Only the queue over this topic was deleted.
             if (Selection.Scope == RestoreScope.Queue && image.FindTopic(topic.Id) is not null)
                 continue;
-            var name = Selection.Scope == RestoreScope.Topic && Request.NewName.Length > 0 ? Request.NewName : topic.Name;
+            var name = plan.Contents.NameOf(topic);
             if (TopicNames.FaultOf(name) is not null || SystemTopic.Find(name, image) is { IsBackedUp: false })
                 throw new InvalidDataException($"{Excerpt.Of(name)} is not a valid topic name");
             var isExchange = Selection.Settings[ConfigResource.Topic(topic.Name)].Any(setting => setting.Name == ExchangeSettings.TypeKey);
-            var item = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
+            var item = plan.Items[topic.Id] = AddItem(isExchange ? "exchange" : "topic", name, StateOf(topic, name));
             PlanTopic(topic, name, item, queueId: null);
             // The schemas are merged into an existing registry topic.
             if (item.State == RestoreState.Exists && !RestoreOrigin.IsPresent(name, topic.Id, image) && name != RegistryCall.Topic)
                 ReportConflict(item);
         }
 
-        Selection.Queues.ForEach(PlanQueue);
+        var targets = Selection.Queues.ConvertAll(PlanQueue);
         if (!Selection.IsWide && plan.Report.Items[0] is { State: RestoreState.Exists } taken)
             throw new InvalidDataException(
                 $"the {taken.Kind} {taken.Name} exists, and a restore never overwrites data; choose another name with --as"
                     + string.Concat(plan.Report.Notes.Select(note => $". {note.TrimEnd('.')}"))
             );
+        PlanDelayedExchanges();
+        foreach (var (saved, target) in Selection.Queues.Zip(targets))
+            PlanDelayedMessages(saved, target);
+        if (!Selection.IsWide && new TopologyComparison(plan, image, topology).FindSharedChanges() is [_, ..] changes)
+            plan.Report.Notes.Add($"The restore also adds {string.Join(", ", changes)}.");
     }
 
     private void ReportConflict(BackupResponse.RestoreItem item)
@@ -169,22 +176,15 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             Request.ReplicationFactor > 0
                 ? Request.ReplicationFactor
                 : (short)Math.Min(Math.Max(topic.ReplicationFactor, usual), image.Brokers.Count);
-        if (RestoreOrigin.IsPresent(name, topic.Id, image) && !image.IsRestoring(name))
-            plan.PresentTopics.Add((topic, name));
         if (item.State != RestoreState.Pending || StateOf(topic, name) != RestoreState.Pending)
             return null;
-        // Throttles name the brokers of the source.
-        var settings = Selection
-            .Settings[ConfigResource.Topic(topic.Name)]
-            .Where(one => !one.Name.EndsWith(".throttled.replicas", StringComparison.Ordinal))
-            .ToList();
-        if (!BucketSettings.IsServed(node.Config))
-        {
-            if (TopicConfigs.TurnsTieringOn(settings.Select(one => (one.Name, one.Value))))
-                plan.Report.Notes.Add($"This cluster has no tiered storage, so all of {name} must fit on its disks.");
-            settings.RemoveAll(one => TieringPrefixes.Any(prefix => one.Name.StartsWith(prefix, StringComparison.Ordinal)));
-        }
-
+        var hasTiering = BucketSettings.IsServed(node.Config);
+        var settings = plan.Contents.SettingsOf(topic, hasTiering).Select(setting => RestoreContents.CopyOf(setting, name)).ToList();
+        if (
+            !hasTiering
+            && TopicConfigs.TurnsTieringOn(plan.Contents.SettingsOf(topic, hasTiering: true).Select(one => (one.Name, one.Value)))
+        )
+            plan.Report.Notes.Add($"This cluster has no tiered storage, so all of {name} must fit on its disks.");
         if (dueTopic is not null)
             settings.FindAll(one => one.Name == ExchangeSettings.BindingsKey).ForEach(bindings => Rebind(bindings, dueTopic));
         else if (name != topic.Name && settings.RemoveAll(one => ExchangeSettings.TargetsOf(one.Name, one.Value).Any()) > 0)
@@ -192,45 +192,41 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                 $"{name} is restored without bindings, because it would duplicate the deliveries of {topic.Name}. Its messages "
                     + "wait until you add a binding."
             );
-        foreach (var setting in settings)
-            (setting.ResourceName, setting.Value) = (name, setting.Name == QueueResources.IdKey ? $"{queueId}" : setting.Value);
+        settings.Find(setting => setting.Name == QueueResources.IdKey)?.Value = $"{queueId}";
         plan.Topics.Add(new(topic, name, RestorePointSelector.SourceOf(plan.Archive, plan.Point, topic), settings, item));
         return plan.Topics[^1];
     }
 
-    private void PlanQueue(QueueRecord saved)
+    /// <summary>Plans a selected queue, and returns it with its new id and names.</summary>
+    private QueueRecord PlanQueue(QueueRecord saved)
     {
         var target = VersionPrefix.Decode<QueueRecord>(VersionPrefix.Encode(saved))!;
-        if (Request.NewName.Length > 0)
+        if (plan.Contents.IsRenamed)
         {
             target.Name = Request.NewName;
             target.Resource = ResourceNames.OfQueue(target.VirtualHost, target.Name, node.Config.AmqpVirtualHosts, mustHash: false);
             target.Topic = target.OwnsTopic ? target.Resource : target.Topic;
         }
 
-        var state = PlanQueue(saved, target);
-        if (saved == Selection.SingleQueue && state is RestoreState.Pending or RestoreState.Restored)
-            PlanDelayedMessages(saved, target, state);
-        else if (state == RestoreState.Pending && saved.DelayTopic.Length == 0 && HasSurvivingDelayQueue(saved.VirtualHost))
-            plan.AddDifferences(
-                $"The restored queues of the virtual host {saved.VirtualHost} lack any JMS delayed messages that became due while they "
-                    + "were missing. To include those messages, restore each queue with logctl restore queue."
-            );
-        if (Selection.Scope == RestoreScope.Queue && state == RestoreState.Pending)
+        if (PlanQueue(saved, target) == RestoreState.Pending && Selection.Scope == RestoreScope.Queue && saved.DelayTopic.Length == 0)
             plan.Report.Notes.Add($"At that time {saved.Name} had up to {Plural.Of(CountOpen(saved), "outstanding message")}.");
+        return target;
     }
 
-    /// <summary>A surviving delay queue is not restored, and has discarded the due messages of missing queues.</summary>
-    private bool HasSurvivingDelayQueue(string virtualHost) =>
-        topology?.FindExchange(virtualHost, DeliveryDelays.Exchange) is { } exchange
-        && topology.DelayQueueOf(exchange) is { } delayQueue
-        && Selection.Definitions.Queues.Any(saved => saved.Id == delayQueue.Id);
-
-    /// <summary>Finds the queue of the same name. A lookup by name hides delay queues from clients.</summary>
-    private QueueRecord? FindExisting(QueueRecord target) =>
-        target.DelayTopic.Length == 0
-            ? topology?.FindQueue(target.VirtualHost, target.Name)?.Record
-            : topology?.Queues.Find(queue => (queue.VirtualHost, queue.Name) == (target.VirtualHost, target.Name))?.Record;
+    /// <summary>Plans the delay queues of the missing delayed exchanges on the routes of the selected queues.</summary>
+    private void PlanDelayedExchanges()
+    {
+        foreach (var exchange in plan.Contents.Exchanges)
+        {
+            if (
+                plan.Contents.Topology.Named<AmqpQueue>(exchange.VirtualHost, exchange.DelayQueue).FirstOrDefault()?.Record is { } saved
+                && !plan.Items.ContainsKey(saved.Id)
+                && (topology?.FindExchange(exchange.VirtualHost, exchange.Name) is null || Selection.TopicsOf(saved).Any(image.IsRestoring))
+                && FindObstacle(saved) is null
+            )
+                PlanQueue(saved);
+        }
+    }
 
     private RestoreState PlanQueue(QueueRecord saved, QueueRecord target)
     {
@@ -245,11 +241,13 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             ? chosen
             : node.NewId();
         var name =
-            target.Copy is { } copy ? $"{DeliveryDelays.Exchange} for {copy.Queue}"
+            target.Copy is { } copy ? $"{(copy.Exchange.Length > 0 ? copy.Exchange : DeliveryDelays.Exchange)} for {copy.Queue}"
             : saved.DelayTopic.Length > 0 ? saved.DelayedExchange
             : target.Name;
         var shown = target.VirtualHost == ResourceNames.DefaultVirtualHost ? name : $"{name} in {target.VirtualHost}";
         var item = AddItem(saved.DelayTopic.Length > 0 ? "exchange" : "queue", shown, StateOf(saved, target));
+        if (target.Copy is null)
+            plan.Items[saved.Id] = item;
         if (saved.DelayTopic.Length > 0)
             PlanTopic(_saved[saved.DelayTopic], target.DelayTopic, item, target.Id, target.Topic);
         var topic = saved.OwnsTopic
@@ -257,47 +255,72 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
             : plan.Topics.Find(one => one.Saved.Id == saved.TopicId);
         if (item.State == RestoreState.Pending)
             plan.Queues.Add(new(saved, target, topic, item));
-        else if (FindExisting(target) is { } existing && RestoreOrigin.IsPresent(existing.Topic, saved.TopicId, image))
-            plan.PresentQueues[saved.Id] = existing.Id;
-        else if (item.State != RestoreState.Failed)
+        else if (item.State != RestoreState.Failed && RestoreOrigin.FindQueue(saved, target.Name, topology, image) is null)
             ReportConflict(item);
         return item.State;
     }
 
     /// <summary>
-    /// Plans a hidden copy of each delay queue that may have messages for a single queue. The copy delivers only those, and deletes itself
-    /// afterwards. The queue gets a new serial, so that a delay queue that has survived does not deliver them too.
+    /// Plans a hidden copy of each delay queue that may have messages for a queue, unless that delay queue is itself being restored. The
+    /// copy delivers only those messages, and deletes itself afterwards. The queue gets a new serial, so that no other delay queue
+    /// delivers the same envelopes.
     /// </summary>
-    private void PlanDelayedMessages(QueueRecord saved, QueueRecord target, RestoreState queueState)
+    private void PlanDelayedMessages(QueueRecord saved, QueueRecord target)
     {
+        var sources = node.UnlessOmitted(RestorePart.DelayedMessages, plan.Contents.DelayQueuesOf(saved)).ToList();
+        if (plan.Items[saved.Id].State > RestoreState.Restored || sources.TrueForAll(IsPlanned))
+            return;
+        var queue = plan.Queues.Find(one => one.Target == target);
         // A resumed restore finds the same queue id, and so the same copies.
         var serial = (int)(Crc32C.Compute(Encoding.UTF8.GetBytes($"{target.Id}")) | 1);
-        foreach (var delayQueue in Selection.Definitions.Queues)
+        foreach (var delayQueue in sources.Where(source => DeliveryDelays.HasEnvelopes(source) || !IsPlanned(source)))
         {
-            if (DeliveryDelays.CopyOf(delayQueue, saved, target.Name, serial) is not { } filter)
+            var copy = CopyOf(delayQueue, DeliveryDelays.CopyOf(delayQueue, saved, target.Name, serial));
+            // A queue becomes visible together with its copies, so the missing copy of a restored queue has delivered its messages.
+            if (queue is null && !Selection.TopicsOf(copy).Any(image.IsRestoring))
                 continue;
-            if (FindObstacle(delayQueue) is { } obstacle)
+            if ((FindObstacle(delayQueue) ?? FindRoutingObstacle(saved, copy.Copy!)) is { } obstacle)
             {
-                plan.AddDifferences($"Any messages with a JMS delivery delay are not restored with {target.Name}, because {obstacle}.");
+                plan.AddDifferences($"Any delayed messages are not restored with {target.Name}, because {obstacle}.");
+                queue?.HasDelayGaps = true;
                 continue;
             }
 
-            var copy = VersionPrefix.Decode<QueueRecord>(VersionPrefix.Encode(delayQueue))!;
-            var suffix = Crc32C.Compute(Encoding.UTF8.GetBytes($"{delayQueue.Id}"));
-            (copy.Copy, copy.DelayedExchange) = (filter, $"{DeliveryDelays.Exchange}.{serial:x8}{suffix:x8}");
-            copy.Name = DelayedExchanges.QueueNameOf(copy.DelayedExchange);
-            copy.DelayTopic = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-delayed", node.Config.AmqpVirtualHosts);
-            copy.Topic = copy.Resource = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-due", node.Config.AmqpVirtualHosts);
             target.RestoreSerial = serial;
-            // A queue becomes visible together with its copies, so the missing copy of a restored queue has delivered its messages.
-            if (queueState == RestoreState.Pending || Selection.TopicsOf(copy).Any(image.IsRestoring))
-                PlanQueue(delayQueue, copy);
+            if (PlanQueue(delayQueue, copy) == RestoreState.Pending)
+                queue?.Copies.Add(plan.Queues[^1]);
         }
+
+        bool IsPlanned(QueueRecord delayQueue) => plan.Items.GetValueOrDefault(delayQueue.Id)?.State == RestoreState.Pending;
     }
+
+    private QueueRecord CopyOf(QueueRecord delayQueue, QueueRecord.DelayCopy filter)
+    {
+        var copy = VersionPrefix.Decode<QueueRecord>(VersionPrefix.Encode(delayQueue))!;
+        var suffix = Crc32C.Compute(Encoding.UTF8.GetBytes($"{delayQueue.Id}"));
+        // The restore may add the virtual host, and a resumed restore must choose the same names.
+        List<string> hosts = [.. node.Config.AmqpVirtualHosts.Union(plan.Contents.VirtualHosts, StringComparer.Ordinal)];
+        (copy.Copy, copy.DelayedExchange) = (filter, $"{DeliveryDelays.Exchange}.{filter.Serial:x8}{suffix:x8}");
+        copy.Name = DelayedExchanges.QueueNameOf(copy.DelayedExchange);
+        copy.DelayTopic = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-delayed", hosts);
+        copy.Topic = copy.Resource = ResourceNames.Of(copy.VirtualHost, $"{copy.DelayedExchange}-due", hosts);
+        return copy;
+    }
+
+    /// <summary>Returns why a copy of a delayed exchange cannot select the messages of a queue; null if it can.</summary>
+    private string? FindRoutingObstacle(QueueRecord saved, QueueRecord.DelayCopy filter) =>
+        filter.Exchange.Length == 0 ? null
+        : plan.OlderBroker is { } older
+            ? throw new InvalidDataException(
+                $"broker {older} cannot restore the messages of the delayed exchange {filter.Exchange}; upgrade it first"
+            )
+        : plan.Contents.IsRenamed && !new TopologyComparison(plan, image, topology).HasRoutesTo(saved)
+            ? $"the bindings of {saved.Name} select them from {filter.Exchange}, and are missing. Restore the queue without --as"
+        : null;
 
     private string? FindObstacle(QueueRecord delayQueue) =>
         Selection.TopicsOf(delayQueue).FirstOrDefault(topic => !_saved.ContainsKey(topic)) is { } missing
-            ? $"the backup excludes the topic {missing}"
+            ? $"{(BackupKeys.Matches(Request.ExcludedTopics, missing) ? "--except" : "the backup")} excludes the topic {missing}"
         : Selection.TopicsOf(delayQueue).FirstOrDefault(topic => _saved[topic].TimeMs != plan.Point.TimeMs) is { } behind
             ? $"this restore point lacks part of the topic {behind}. Choose an earlier one with --at"
         : null;
@@ -312,7 +335,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     private long CountOpen(QueueRecord queue)
     {
         var finished = plan
-            .Point.Shares.Where(share => (share.Group, share.TopicId) == (queue.Resource, queue.TopicId))
+            .Contents.SharesOf(queue)
             .ToLookup(share => share.Partition, share => VersionPrefix.DecodeRecord<ShareSnapshotValue>(share.State, out _));
         return _saved[queue.Topic]
             .Partitions.Sum(saved =>
@@ -343,18 +366,16 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
     /// </summary>
     private void PlanPositions(IEnumerable<SavedPosition> present)
     {
-        var saved = plan.Point.Positions.ToLookup(position => position.Topic, StringComparer.Ordinal);
         var surviving = present.ToLookup(position => position.Topic, StringComparer.Ordinal);
-        var shares = plan
-            .Point.Shares.Where(share => !Selection.IsOfQueue(new(ConfigResource.GroupType, share.Group)))
-            .ToLookup(share => share.TopicId);
         foreach (var topic in plan.Topics)
         {
             var partitions = topic.Saved.Partitions;
-            var survivors = surviving[topic.Name].Where(Fits).ToDictionary(position => (position.Group, position.Partition));
+            var survivors = surviving[topic.Name]
+                .Where(position => RestoreContents.Fits(position, topic.Saved))
+                .ToDictionary(position => (position.Group, position.Partition));
             foreach (
-                var same in saved[topic.Saved.Name]
-                    .Where(Fits)
+                var same in plan
+                    .Contents.PositionsOf(topic.Saved)
                     .Concat(survivors.Values)
                     .GroupBy(position => (position.Group, position.Partition))
             )
@@ -372,20 +393,22 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
                             To = offset,
                         }
                     );
-                (lowest.Topic, lowest.Offset) = (topic.Name, offset);
-                topic.Positions.Add(lowest);
+                topic.Positions.Add(
+                    new()
+                    {
+                        Group = lowest.Group,
+                        Topic = topic.Name,
+                        Partition = lowest.Partition,
+                        Offset = offset,
+                        Metadata = lowest.Metadata,
+                    }
+                );
             }
 
-            topic.Shares.AddRange(shares[topic.Saved.Id]);
             topic.Item.Groups += topic
                 .Positions.Select(one => one.Group)
-                .Union(topic.Shares.Select(one => one.Group), StringComparer.Ordinal)
+                .Union(plan.Contents.SharesOf(topic.Saved).Select(one => one.Group), StringComparer.Ordinal)
                 .Count();
-
-            bool Fits(SavedPosition position) =>
-                (position.TopicId.IsZero || position.TopicId == topic.Saved.Id)
-                && position.Offset >= 0
-                && (uint)position.Partition < partitions.Count;
         }
     }
 }

@@ -11,6 +11,8 @@ namespace LogCluster.Backup.Restoring;
 /// <param name="notes">Gets sentences for the operator.</param>
 internal sealed class RestorePointSelector(BackupContext node, RestoreRequest request, List<string> notes)
 {
+    private const int ChoicesMax = 10;
+
     private List<RestorePointName> _names = [];
 
     /// <summary>Describes the better restore points that were missing or corrupt.</summary>
@@ -26,9 +28,35 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     {
         var archive = await FindArchiveAsync();
         var selection = await ChooseAsync(archive);
+        RequireUnambiguous(selection);
         return selection.Stored.FormatFault is { } fault
             ? throw new InvalidDataException($"{fault}; first restore it with LogCluster 0.11.0, then finalize and upgrade that cluster")
             : (archive, selection);
+    }
+
+    /// <summary>
+    /// Requires <c>--at</c> if the name was reused after a deletion. A running client recreates a topic or queue within seconds, so the
+    /// newest one is rarely the wanted one. A topic that a restore has created is the operator's earlier choice.
+    /// </summary>
+    private void RequireUnambiguous(Selection chosen)
+    {
+        if (request.AtMs >= 0 || RestoreOrigin.OfIncomplete(node.Image).Any(origin => origin.TimeMs == chosen.Point.TimeMs))
+            return;
+        // The replacement for a lost cluster gets the newest topics.
+        var reused = (
+            from item in chosen.Deleted
+            join topic in chosen.Topics on item.Topic equals topic.Name
+            where topic.Id != item.TopicId && !topic.IsRestored && (!chosen.IsWide || node.Image.FindTopic(topic.Id) is not null)
+            where _names.Exists(name => name.TimeMs <= item.TimeMs)
+            select item
+        ).ToList();
+        if (reused is not [.., var last])
+            return;
+        var times = reused.Where(item => item.Topic == last.Topic).Select(item => item.TimeMs).Distinct().TakeLast(ChoicesMax);
+        throw new InvalidDataException(
+            $"{last.Name} was deleted and recreated; choose the deleted one with --at {string.Join(" or --at ", times.Select(Show))}, "
+                + $"or the newest one with --at {Show(chosen.Point.TimeMs)}. While its name is in use, restore it alone with --as"
+        );
     }
 
     private async Task<Selection> ChooseAsync(BackupArchive archive)

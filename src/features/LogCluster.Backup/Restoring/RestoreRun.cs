@@ -15,8 +15,9 @@ namespace LogCluster.Backup.Restoring;
 /// 2. state     owners, permissions, the settings of groups, committed offsets and the states of queues
 /// 3. fill      the logs
 /// 4. connect   exchanges and bindings, so that no dead letter or due message finds its way missing
-/// 5. show      the topics that are complete
-/// 6. compare   the cluster with the restore point
+/// 5. pause     the running groups that subscribe to the topics, until their members have discarded their positions
+/// 6. show      the topics that are complete, which resumes those groups
+/// 7. compare   the cluster with the restore point
 /// </code>
 /// Damage costs one topic, which stays hidden. Any other lasting failure ends the run.
 /// </summary>
@@ -48,21 +49,25 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         await WriteMetadataAsync();
         await WritePositionsAsync();
         await WriteSharesAsync();
-        await ForEachAsync(Queues.Where(queue => queue.Topic is not null), queue => queue.Item, _topology.DeclareAsync);
         // A damaged queue gets its bindings too, so that dead letters wait for it.
-        var declared = Queues.Where(queue => queue.Topic is not null).ToList();
+        await ForEachAsync(
+            Queues.Where(queue => queue is { Topic: not null, Target.Copy: null }),
+            queue => queue.Item,
+            _topology.DeclareAsync
+        );
         await FillAsync();
         FailQueuesWithoutTopics();
         await ForEachAsync(Queues.Where(queue => queue.Topic is null), queue => queue.Item, _topology.DeclareAsync);
-        await _topology.ConnectAsync(declared.Union(Queues));
+        await _topology.ConnectAsync();
+        await ForEachAsync(Queues.Where(queue => queue.Target.Copy is not null), queue => queue.Item, _topology.DeclareCopyAsync);
         FailQueuesWithoutTopics();
         await retries.RunAsync(PublishTopicsAsync);
-        await retries.RunAsync(new RestoreComparison(node, steps, plan).RunAsync);
+        await retries.RunAsync(() => RestoreComparison.RunAsync(node, steps, plan));
     }
 
     private async Task PrepareClusterAsync()
     {
-        if (plan.BrokerSettings.Count > 0)
+        if (node.UnlessOmitted(RestorePart.BrokerSettings, plan.BrokerSettings).Any())
             await retries.RunAsync(() => node.ConfigureAsync([ConfigResource.AllBrokers], plan.BrokerSettings));
         // Producers of the source may still run, and reach this cluster under the same address.
         var unused = new SkipProducerIdsRequest { FirstIdMin = plan.Point.NextProducerId + MetadataImageRecords.ProducerIdLeap };
@@ -88,11 +93,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
             ReplicationFactor = topic.Item.ReplicationFactor,
             Configs =
             [
-                .. topic.Settings.Select(setting => new CreateTopicsRequest.CreatableTopicConfig
-                {
-                    Name = setting.Name,
-                    Value = setting.Value,
-                }),
+                .. topic
+                    .Settings.Where(setting => node.Failpoints.Omitted != RestorePart.TopicSettings || setting.Name == QueueResources.IdKey)
+                    .Select(setting => new CreateTopicsRequest.CreatableTopicConfig { Name = setting.Name, Value = setting.Value }),
                 new() { Name = MetadataImage.RestoreSourceKey, Value = topic.Source },
                 new() { Name = MetadataImage.RestoreIncompleteKey, Value = "true" },
                 new() { Name = BackupKeys.OriginKey, Value = topic.Source },
@@ -116,24 +119,17 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     /// </summary>
     private async Task WriteMetadataAsync()
     {
-        var (selection, image) = (plan.Selection, node.Image);
-        var readers = Topics
-            .SelectMany(topic => topic.Positions.Select(one => one.Group).Concat(topic.Shares.Select(one => one.Group)))
-            .ToHashSet(StringComparer.Ordinal);
-        var groups = selection.Settings.Where(group =>
-            group.Key.Type == ConfigResource.GroupType
-            && (readers.Contains(group.Key.Name) || selection.Covers(group.Key.Name))
-            && !selection.IsOfQueue(group.Key)
-            && image.ConfigsOf(group.Key).IsEmpty
-        );
+        var groups = plan
+            .Contents.GroupSettingsOf(Topics.Select(topic => topic.Saved))
+            .Where(group => node.Image.ConfigsOf(group.Key).IsEmpty);
         List<IEnumerable<IMetadataRecord>> units =
         [
             .. Topics.Select(topic => topic.Settings.FindAll(setting => setting.Owners.Count > 0)).Where(owned => owned.Count > 0),
-            .. groups,
+            .. node.UnlessOmitted(RestorePart.GroupSettings, groups),
             .. Queues.Select(GroupSettingsOf),
             // Denials come first, and users last, so that none ever has more permissions than it had.
-            .. plan
-                .Access.OrderBy(record =>
+            .. node.UnlessOmitted(RestorePart.Access, plan.Access)
+                .OrderBy(record =>
                     (
                         record is UserScramCredentialRecord,
                         CatalogEntry.In(record).Any(entry => entry.Key.Kind is CatalogKind.Permission or CatalogKind.Tags),
@@ -149,11 +145,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     private List<ConfigRecord> GroupSettingsOf(PlannedQueue queue)
     {
         var group = new ConfigResource(ConfigResource.GroupType, queue.Target.Resource);
-        var settings = plan
-            .Selection.Settings[group with { Name = queue.Saved.Resource }]
-            .Where(setting => setting.Name != QueueResources.IdKey)
-            .ToList();
-        settings.ForEach(setting => setting.ResourceName = group.Name);
+        var settings = plan.Contents.GroupSettingsOf(queue.Saved).Select(setting => RestoreContents.CopyOf(setting, group.Name));
         return [.. settings, group.ToRecord(QueueResources.IdKey, $"{queue.Target.Id}")];
     }
 
@@ -176,7 +168,9 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     {
         foreach (var topic in Topics)
             topic.Positions.ForEach(position => position.TopicId = topic.Id);
-        var groups = Topics.SelectMany(topic => topic.Positions).GroupBy(position => position.Group, StringComparer.Ordinal);
+        var groups = node.UnlessOmitted(RestorePart.CommittedOffsets, Topics)
+            .SelectMany(topic => topic.Positions)
+            .GroupBy(position => position.Group, StringComparer.Ordinal);
         return retries.ForEachAsync(groups.SelectMany(group => group.Chunk(RecordsPerRequest)), async some =>
         {
             await node.OffsetsTopic.FindOrCreateAsync();
@@ -186,15 +180,14 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
 
     private async Task WriteSharesAsync()
     {
-        var saved = plan.Point.Shares.ToLookup(share => (share.Group, share.TopicId));
         List<SavedShare> shares =
         [
-            .. from topic in Topics from share in topic.Shares select Translate(share, share.Group, topic.Id),
+            .. from topic in Topics from share in plan.Contents.SharesOf(topic.Saved) select Translate(share, share.Group, topic.Id),
             .. from queue in Queues
-            from share in saved[(queue.Saved.Resource, queue.Saved.TopicId)]
+            from share in plan.Contents.SharesOf(queue.Saved)
             select Translate(share, queue.Target.Resource, queue.Topic?.Id ?? node.Image.Topics[queue.Target.Topic].Id),
         ];
-        await retries.ForEachAsync(shares, async share =>
+        await retries.ForEachAsync(node.UnlessOmitted(RestorePart.DeliveryStates, shares), async share =>
         {
             await node.ShareStateTopic.FindOrCreateAsync();
             var key = new ShareKey(share.Group, new(share.TopicId, share.Partition));
@@ -233,6 +226,7 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
         Invariant.Check(Topics.All(topic => topic.FinishedCount == topic.Saved.Partitions.Count));
         FailQueueWithItsCopies();
         await RecordDelayGapsAsync(image);
+        await new SubscriberPause(node, steps, plan).RequireAsync();
         await node.ConfigureAsync(Topics.Select(topic => ConfigResource.Topic(topic.Name)), (MetadataImage.RestoreIncompleteKey, null));
         var restored = plan.Report.Items.FindAll(item => item.State == RestoreState.Pending);
         restored.ForEach(item => item.State = RestoreState.Restored);
@@ -244,10 +238,12 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     /// <summary>Records the gaps of a delay queue's copy with the restored queue, because the copy deletes itself.</summary>
     private async Task RecordDelayGapsAsync(MetadataImage image)
     {
-        var copyTopics = Queues.Where(queue => queue.Target.Copy is not null).SelectMany(queue => Selection.TopicsOf(queue.Target));
-        if (!copyTopics.Any(name => RestoreOrigin.Of(name, image) is { HasGaps: true }))
-            return;
-        foreach (var topic in Queues.Where(queue => queue.Target.Copy is null).Select(queue => queue.Topic).OfType<PlannedTopic>())
+        var incomplete =
+            from queue in Queues
+            let copyTopics = queue.Copies.SelectMany(copy => Selection.TopicsOf(copy.Target))
+            where queue.HasDelayGaps || copyTopics.Any(name => RestoreOrigin.Of(name, image) is { HasGaps: true })
+            select queue.Topic;
+        foreach (var topic in incomplete.OfType<PlannedTopic>())
         {
             var origin = RestoreOrigin.Of(topic.Name, image)! with { HasDelayGaps = true };
             await node.ConfigureAsync([ConfigResource.Topic(topic.Name)], (BackupKeys.OriginKey, $"{origin}"));
@@ -264,18 +260,20 @@ internal sealed class RestoreRun(BackupContext node, StepSender steps, RestorePl
     }
 
     /// <summary>
-    /// A single queue and its copies of delay queues are restored together or not at all. A copy without its queue would discard the due
+    /// A queue and its copies of delay queues are restored together or not at all. A copy without its queue would discard the due
     /// messages, and a queue without its copy would look complete after <c>restore cancel</c>.
     /// </summary>
     private void FailQueueWithItsCopies()
     {
-        if (
-            !plan.Queues.Exists(queue => queue.Target.Copy is not null)
-            || plan.Queues.Find(queue => queue.Item.State == RestoreState.Failed) is not { } failed
-        )
-            return;
-        foreach (var queue in Queues)
-            Fail(queue.Item, failed.Target.Copy is null ? "its queue is not restored" : "its delayed messages are not restored");
+        foreach (var queue in plan.Queues)
+        {
+            if (queue.Item.State == RestoreState.Pending && queue.Copies.Exists(copy => copy.Item.State == RestoreState.Failed))
+                Fail(queue.Item, "its delayed messages are not restored");
+            foreach (
+                var copy in queue.Copies.Where(copy => (queue.Item.State, copy.Item.State) is (RestoreState.Failed, RestoreState.Pending))
+            )
+                Fail(copy.Item, "its queue is not restored");
+        }
     }
 
     private Task ForEachAsync<T>(IEnumerable<T> parts, Func<T, BackupResponse.RestoreItem> itemOf, Func<T, Task> action) =>

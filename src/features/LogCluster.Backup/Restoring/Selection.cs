@@ -2,7 +2,6 @@ using LogCluster.Backup.Runtime;
 using LogCluster.Core.Security;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
-using LogCluster.QueueService.Topologies;
 using LogCluster.Rules;
 using static LogCluster.Protocol.RestorePoint;
 
@@ -48,15 +47,12 @@ internal sealed class Selection
 
     public List<QueueRecord> Queues { get; }
 
-    /// <summary>The queue that is restored without the delay queue of its virtual host; null unless there is exactly one.</summary>
-    public QueueRecord? SingleQueue => !IsWide && Queues is [{ DelayTopic: "" } only] ? only : null;
-
-    /// <summary>The topics of the delay queues that may have messages for <see cref="SingleQueue"/>.</summary>
+    /// <summary>The topics of the delay queues in the virtual hosts of the selected queues.</summary>
     public IEnumerable<SavedTopic> DelayTopics =>
         from queue in Definitions.Queues
-        where DeliveryDelays.HasEnvelopes(queue) && queue.VirtualHost == SingleQueue?.VirtualHost
+        where queue.DelayTopic.Length > 0 && Queues.Exists(one => one.VirtualHost == queue.VirtualHost)
         from topic in Point.Topics
-        where TopicsOf(queue).Contains(topic.Name, StringComparer.Ordinal)
+        where TopicsOf(queue).Contains(topic.Name, StringComparer.Ordinal) && !BackupKeys.Matches(_request.ExcludedTopics, topic.Name)
         select topic;
 
     /// <summary>The log of the schema registry; null without one, and if the request leaves it out.</summary>
@@ -102,6 +98,8 @@ internal sealed class Selection
     private bool Matches(QueueRecord queue) =>
         Scope switch
         {
+            // A copy of a delay queue is restored with the queue that it serves.
+            _ when queue.Copy is not null => false,
             RestoreScope.Queue => NamesQueue(queue.VirtualHost, queue.Name),
             RestoreScope.Topic => TopicsOf(queue).Any(MatchesTopic) && (queue.OwnsTopic || _request.NewName.Length == 0),
             _ => TopicsOf(queue).All(MatchesTopic),

@@ -6,7 +6,10 @@ namespace LogCluster.Backup.Restoring;
 /// <summary>Declares the queues, exchanges, bindings and policies of a restore, with their former owners. It replaces none.</summary>
 internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retries retries)
 {
-    private Definitions Saved => plan.Selection.Definitions;
+    /// <summary>The tolerated clock skew between brokers. Delayed messages that are due within it may arrive twice.</summary>
+    private const int ClockSkewMsMax = 5_000;
+
+    private RestoreContents Contents => plan.Contents;
 
     /// <summary>Declares a restored queue, whose topic and group already carry its id.</summary>
     public async Task DeclareAsync(PlannedQueue queue)
@@ -18,89 +21,75 @@ internal sealed class TopologyRestore(BackupContext node, RestorePlan plan, Retr
             throw new InvalidDataException("a client declared a queue with this name during the restore");
     }
 
-    /// <summary>Restores exchanges, bindings and policies. A renamed queue is a copy, so it gets no bindings.</summary>
-    public async Task ConnectAsync(IEnumerable<PlannedQueue> declared)
+    /// <summary>
+    /// Declares a copy of a delay queue, after <see cref="ConnectAsync"/>. A surviving delayed exchange routes to the restored queue from
+    /// then on, so its copy delivers only the messages that were due earlier.
+    /// </summary>
+    public async Task DeclareCopyAsync(PlannedQueue queue)
     {
-        var queues = declared.Where(queue => queue.Saved.Name == queue.Target.Name).ToList();
-        var created = new HashSet<Uuid>();
-        var ids = queues.ToDictionary(queue => queue.Saved.Id, queue => queue.Target.Id);
-        var delayed = queues.Select(queue => (queue.Saved.VirtualHost, queue.Saved.DelayedExchange)).ToHashSet();
-        var sources = Saved.Bindings.Where(binding => ids.ContainsKey(binding.Target)).Select(binding => binding.Source).ToHashSet();
-        var targets = ids
-            .Keys.Concat(Saved.Exchanges.Where(exchange => plan.Selection.Covers(exchange.Resource)).Select(exchange => exchange.Id))
-            .ToHashSet();
-        var delaying = Saved
-            .Exchanges.Where(one => one.Type == DelayedExchanges.Type && delayed.Contains((one.VirtualHost, one.Name)))
-            .Select(one => one.Id)
-            .ToHashSet();
-        foreach (
-            var exchange in Saved.Exchanges.Where(one => sources.Contains(one.Id) || targets.Contains(one.Id) || delaying.Contains(one.Id))
+        var (saved, topology) = (queue.Saved, await Definitions.OpenTopologyAsync(node));
+        if (
+            queue.Target.Copy is { Exchange.Length: > 0 } filter
+            && saved.Copy is null
+            && !Contents.IsRenamed
+            && RestoreOrigin.FindQueue(saved, saved.Name, topology, node.Image) is { } original
+            && (original.Id == saved.Id || RestoreOrigin.Of(saved.DelayTopic, node.Image)?.TimeMs >= plan.Point.TimeMs)
         )
+            filter.DueMsMax = node.Runtime.WallClockMs + ClockSkewMsMax;
+        await DeclareAsync(queue);
+    }
+
+    /// <summary>Restores the missing exchanges, bindings and policies.</summary>
+    public async Task ConnectAsync()
+    {
+        var created = new HashSet<Uuid>();
+        foreach (var exchange in node.UnlessOmitted(RestorePart.Exchanges, Contents.Exchanges))
         {
-            var savedId = exchange.Id;
-            exchange.Id = Uuid.Zero;
             await retries.RunAsync(async () =>
             {
+                var topology = await Definitions.OpenTopologyAsync(node);
                 // A delayed exchange cannot exist without its delay queue.
-                var mayDeclare = exchange.Type != DelayedExchanges.Type || delaying.Contains(savedId);
-                if ((await Definitions.OpenTopologyAsync(node)).FindExchange(exchange.VirtualHost, exchange.Name) is null)
-                    created.Add(savedId);
-                var topology = mayDeclare ? await ChangeAsync(exchange) : await Definitions.OpenTopologyAsync(node);
-                if (topology.FindExchange(exchange.VirtualHost, exchange.Name) is { } found)
-                    ids[savedId] = found.Id;
+                if (
+                    topology.FindExchange(exchange.VirtualHost, exchange.Name) is not null
+                    || (exchange.DelayQueue is not null && topology.DelayQueueOf(exchange) is not { Phase: QueuePhase.Ready })
+                )
+                    return;
+                var record = VersionPrefix.Decode<ExchangeRecord>(VersionPrefix.Encode(exchange.Record))!;
+                record.Id = Uuid.Zero;
+                created.Add(exchange.Id);
+                await ChangeAsync(record);
             });
         }
 
-        foreach (var (savedId, id) in plan.PresentQueues.Where(_ => plan.Selection.IsWide))
-        {
-            ids[savedId] = id;
-            targets.Add(savedId);
-        }
-
         // A restored exchange also needs its bindings to queues that were never deleted, or it would drop their messages.
-        await retries.ForEachAsync(
-            Saved.Bindings.Where(binding =>
-                ids.ContainsKey(binding.Source)
-                && (targets.Contains(binding.Target) || delaying.Contains(binding.Source) || created.Contains(binding.Source))
-            ),
-            binding => BindAsync(binding, ids[binding.Source], ids.GetValueOrDefault(binding.Target, binding.Target))
-        );
-        await retries.ForEachAsync(
-            Saved.Policies.Where(policy => plan.Selection.Covers(ResourceNames.PrefixOf(policy.VirtualHost))),
-            AddAsync
-        );
+        var bindings = Contents.Bindings.Union(created.SelectMany(id => Contents.Topology.BindingsFrom[id]));
+        await retries.ForEachAsync(node.UnlessOmitted(RestorePart.Bindings, bindings), BindAsync);
+        // A policy of higher priority shields existing queues from the others.
+        foreach (var policy in node.UnlessOmitted(RestorePart.Policies, Contents.Policies).OrderByDescending(policy => policy.Priority))
+            await retries.RunAsync(() => AddAsync(policy));
     }
 
-    private async Task BindAsync(BindingRecord saved, Uuid source, Uuid target)
+    private async Task BindAsync(BindingRecord saved)
     {
-        if (target != saved.Target || (await Definitions.OpenTopologyAsync(node)).Destinations.Exists(known => known.Id == target))
-            await ChangeAsync(
-                new BindingRecord
-                {
-                    Source = source,
-                    Target = target,
-                    Key = saved.Key,
-                    Arguments = saved.Arguments,
-                    Owner = saved.Owner,
-                }
-            );
+        var topology = await Definitions.OpenTopologyAsync(node);
+        if (new TopologyComparison(plan, node.Image, topology).Translate(saved) is { } binding && topology.FindBinding(binding) is null)
+            await ChangeAsync(binding);
     }
 
     /// <summary>Restores a policy unless it matches an existing queue, whose length or lifetime it could limit.</summary>
     private async Task AddAsync(PolicyRecord policy)
     {
         var topology = await Definitions.OpenTopologyAsync(node);
-        if (
-            topology.Policies.Exists(known =>
-                (known.Record.VirtualHost, known.Record.Name, known.Record.IsOperator)
-                == (policy.VirtualHost, policy.Name, policy.IsOperator)
-            )
-        )
+        if (new TopologyComparison(plan, node.Image, topology).Has(policy))
             return;
         if (
             topology
                 .Queues.Where(new AmqpPolicy(policy).Claims)
-                .FirstOrDefault(queue => !queue.IsInMemory && !node.Image.IsRestoring(queue.Record.Topic))
+                .FirstOrDefault(queue =>
+                    !queue.IsInMemory
+                    && !node.Image.IsRestoring(queue.Record.Topic)
+                    && !plan.Queues.Exists(one => one.Target.Id == queue.Id)
+                )
             is not { } running
         )
         {

@@ -85,6 +85,9 @@ public sealed class BackupContext
             throw new InvalidDataException(obstacle);
     }
 
+    /// <summary>Returns the items of one part of a restore, unless a failpoint omits that part.</summary>
+    internal IEnumerable<T> UnlessOmitted<T>(RestorePart part, IEnumerable<T> items) => Failpoints.Omitted == part ? [] : items;
+
     internal Uuid NewId()
     {
         lock (Runtime.Random)

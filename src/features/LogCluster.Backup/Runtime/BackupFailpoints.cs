@@ -32,9 +32,27 @@ public sealed record BackupFailpoints
     /// <summary>Retains replaced packs while an older restore point references them.</summary>
     public bool MarksOlderPoints { get; init; } = true;
 
+    /// <summary>The part that a restore omits without reporting it; null for none.</summary>
+    public RestorePart? Omitted { get; init; }
+
     /// <summary>The length of a day for thinning restore points, so that a test need not simulate weeks.</summary>
     public long DayMs { get; init; } = TimeSpan.MillisecondsPerDay;
 
     /// <summary>Runs after the end of a log is marked, so that a test can delay the marks of the remaining logs.</summary>
     public Func<TopicPartition, Task> AfterEndMark { get; init; } = _ => Task.CompletedTask;
+}
+
+/// <summary>The parts of a restore that a test can omit.</summary>
+public enum RestorePart
+{
+    TopicSettings,
+    GroupSettings,
+    CommittedOffsets,
+    DeliveryStates,
+    DelayedMessages,
+    Exchanges,
+    Bindings,
+    Policies,
+    BrokerSettings,
+    Access,
 }

@@ -1,11 +1,12 @@
 using System.Globalization;
 using LogCluster.Metadata.Controllers;
+using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Backup.Runtime;
 
 /// <summary>Identifies the saved topic from which a topic was restored. Unlike <c>restore.source</c>, it survives the release.</summary>
 /// <param name="HasGaps">The restore has skipped damaged objects.</param>
-/// <param name="HasDelayGaps">The restore has skipped damaged objects with delayed messages, which may belong to this queue.</param>
+/// <param name="HasDelayGaps">The restore has omitted delayed messages, which may belong to this queue.</param>
 internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId, bool HasGaps = false, bool HasDelayGaps = false)
 {
     private const string GapsFlag = "gaps";
@@ -27,6 +28,17 @@ internal sealed record RestoreOrigin(string BackupId, long TimeMs, Uuid TopicId,
     /// <summary>Returns whether the cluster has a saved topic under this name, because it has survived or was restored.</summary>
     public static bool IsPresent(string name, Uuid savedId, MetadataImage image) =>
         image.FindTopic(name)?.Id == savedId || Of(name, image)?.TopicId == savedId;
+
+    /// <summary>Finds a saved queue that has survived or was restored under this name; null if the name is free or reused.</summary>
+    public static AmqpQueue? FindQueue(QueueRecord saved, string name, TopologyCache? topology, MetadataImage image)
+    {
+        // A lookup by name hides delay queues from clients.
+        var found =
+            saved.DelayTopic.Length == 0
+                ? topology?.FindQueue(saved.VirtualHost, name)
+                : topology?.Queues.Find(queue => (queue.VirtualHost, queue.Name) == (saved.VirtualHost, name));
+        return found is not null && IsPresent(found.Record.Topic, saved.TopicId, image) ? found : null;
+    }
 
     /// <summary>Returns whether the cluster has a deleted item again. A surviving topic does not prove that its queue exists.</summary>
     public static bool IsRecovered(RestorePoint.DeletedItem item, MetadataImage image) =>

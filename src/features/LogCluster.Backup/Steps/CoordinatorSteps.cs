@@ -113,6 +113,18 @@ internal sealed class CoordinatorSteps(BackupContext node)
         BackupContext.Check(await node.Groups.RestorePositionsAsync(positions[0].Group, [.. hidden]));
     }
 
+    public async Task<SubscriberList> PauseSubscribersAsync(PauseSubscribersRequest request)
+    {
+        var response = new SubscriberList();
+        foreach (var shard in request.Shards.Distinct())
+        {
+            var listed = await node.Groups.PauseSubscribersAsync(shard, request) ?? throw NotReady(SystemTopic.Offsets, shard);
+            response.Groups.AddRange(listed.Groups);
+        }
+
+        return response;
+    }
+
     public async Task WriteShareAsync(SavedShare share)
     {
         var value = VersionPrefix.DecodeRecord<ShareSnapshotValue>(share.State, out _);

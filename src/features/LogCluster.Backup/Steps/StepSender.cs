@@ -82,6 +82,37 @@ internal sealed class StepSender(BackupContext node, RpcTable local, Func<Leader
         return CoordinatorSteps.Combine(parts);
     }
 
+    /// <summary>Reads the current start and end offsets of some partitions, in any order.</summary>
+    public async Task<List<RestorePoint.SavedPartition>> ReadOffsetRangesAsync(TopicImage topic, IEnumerable<int> partitions)
+    {
+        var ranges = new List<RestorePoint.SavedPartition>();
+        foreach (var led in partitions.GroupBy(partition => LeaderOf(topic, partition)))
+        {
+            var marks = new CaptureOffsetsRequest.TopicMarks
+            {
+                Name = topic.Name,
+                Id = topic.Id,
+                Partitions = [.. led.Select(index => new RestorePoint.SavedPartition { Index = index, StartOffset = -1 })],
+            };
+            var result = (await SendAsync(led.Key, RpcCalls.CaptureEndOffsets, new() { Topics = [marks] })).Topics[0];
+            ranges.AddRange(result.Problem.Length == 0 ? result.Partitions : throw new IOException(result.Problem));
+        }
+
+        return ranges;
+    }
+
+    /// <summary>Finds a live broker that runs release 0.11.0, which lacks <see cref="RpcCalls.PauseSubscribers"/>.</summary>
+    public async Task<NodeId?> FindOlderBrokerAsync()
+    {
+        foreach (var broker in node.LiveBrokers.Where(broker => broker != node.Self))
+        {
+            if ((await CallRemoteAsync(broker, RpcCalls.PauseSubscribers, new())).Code == ErrorCode.UnsupportedVersion)
+                return broker;
+        }
+
+        return null;
+    }
+
     /// <summary>Sends a step to a broker, which may be this one.</summary>
     public async Task<TResponse> SendAsync<TRequest, TResponse>(NodeId broker, RpcCall<TRequest, TResponse> call, TRequest request)
         where TRequest : class, IMessage<TRequest>

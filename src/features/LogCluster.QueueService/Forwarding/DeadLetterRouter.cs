@@ -257,6 +257,9 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
     private bool IsDead(long offset) => _window.Find(offset)?.State == RecordState.Archiving;
 
+    private bool IsLeftToOriginal(long offset) =>
+        queue.Record.Copy is not null && DeliveryDelays.LeavesToOriginal(queue.Record, _window.Find(offset)?.Facts.TimestampMs ?? 0);
+
     private void TakeLetters()
     {
         while (_unrouted.Count < LettersPerTurn && _window.Settings.HasRouter && _window.Dead.Take() is { } record)
@@ -333,7 +336,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         foreach (var (offset, message) in Compose([.. due]))
         {
             var (targets, denial, throttleMs) =
-                message is null || !route.Forwards(_letters[offset].Reason) ? ([], null, 0L)
+                message is null || !route.Forwards(_letters[offset].Reason) || IsLeftToOriginal(offset) ? ([], null, 0L)
                 : _letters[offset].FixedTargets is { } chosen ? (chosen, null, 0L)
                 : route.Find(message.Value);
             pauseMs = throttleMs;

@@ -166,8 +166,17 @@ internal sealed class DelaySurvey(TopologyCache topology, NodeLinks links, AmqpC
 
     private void Add(Scan scan, AmqpQueue delayQueue, AmqpMessage waiting, long dueMs)
     {
-        foreach (var target in DeliveryDelays.Unwrap(waiting, delayQueue, name => topology.FindQueue(delayQueue.VirtualHost, name)).Targets)
+        // A copy of a delayed exchange routes a message only when it is due, so any message may be for its queue.
+        var targets =
+            delayQueue.HasEnvelopes ? DeliveryDelays.Unwrap(waiting, delayQueue, FindQueue).Targets
+            : !DeliveryDelays.LeavesToOriginal(delayQueue.Record, dueMs)
+            && DeliveryDelays.TargetOf(delayQueue.Record, FindQueue) is { } restored
+                ? [restored]
+            : [];
+        foreach (var target in targets)
             scan.LastDueMs[target.Id] = Math.Max(dueMs, scan.LastDueMs.GetValueOrDefault(target.Id, 1));
+
+        AmqpQueue? FindQueue(string name) => topology.FindQueue(delayQueue.VirtualHost, name);
     }
 
     private static ReadOnlySpan<byte> HeaderOf(ExchangeMessage message, string name) =>

@@ -26,7 +26,8 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     public string? MissingQueue =>
         options.OwnDeadLetterQueue is { } name && topology.FindQueue(queue.VirtualHost, name) is null ? name : null;
 
-    private string? ExchangeName => queue.IsDelayQueue ? queue.Record.DelayedExchange : options.DeadLetterExchange;
+    private string? ExchangeName =>
+        queue.IsDelayQueue ? queue.Record.Copy?.Exchange ?? queue.Record.DelayedExchange : options.DeadLetterExchange;
 
     /// <summary>Builds the message that the target queues receive. The caller must release it.</summary>
     /// <param name="annotations">The encoded annotations that consumers have added.</param>
@@ -51,6 +52,13 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         var work = new RoutingWork(RoutingTable.StepsMax);
         var keys = message.ListKeys();
         var (targets, denial) = Find(message, keys, work);
+        if (queue.Record.Copy is { } copy)
+        {
+            // The original delay queue serves the exchange's other queues.
+            var isRouted = targets.Exists(target => target.Name == copy.SavedQueue || target.Name == copy.Queue);
+            targets = isRouted && DeliveryDelays.TargetOf(queue.Record, FindQueue) is { } restored ? [restored] : [];
+        }
+
         var steps = work.ChargedSteps + RoutingTable.ChargedStepsOf(keys);
         return (targets, denial, node.RoutingThrottle.Charge((Payer?.Caller.Principal ?? Principal.Anonymous).Name, steps));
     }

@@ -19,7 +19,11 @@ internal static class DeliveryDelays
 
     private static readonly byte[] Route = AmqpMessage.RouteOf(Exchange, "");
 
-    public static bool HasEnvelopes(QueueRecord queue) => queue.DelayedExchange == Exchange || queue.Copy is not null;
+    public static bool HasEnvelopes(QueueRecord queue) => queue.DelayedExchange == Exchange || queue.Copy is { Exchange: "" };
+
+    /// <summary>Returns whether a delay queue is a restored copy that leaves a message with this due time to its original.</summary>
+    public static bool LeavesToOriginal(QueueRecord delayQueue, long dueMs) =>
+        delayQueue.Copy is { DueMsMax: > 0 } copy && dueMs > copy.DueMsMax;
 
     /// <summary>Returns the milliseconds from this wall-clock time to a message's delivery time; 0 if it has none or is due.</summary>
     public static long DelayMsOf(MessageProperties properties, long wallClockMs) =>
@@ -74,22 +78,18 @@ internal static class DeliveryDelays
             ? (head, [.. envelope.Targets.Select(target => Resolve(envelope, target, delayQueue.Record, findQueue)).OfType<AmqpQueue>()])
             : (waiting.WithoutBody(), []);
 
-    /// <summary>Returns the filter with which a saved delay queue serves a restored queue; null if the two are unrelated.</summary>
-    public static QueueRecord.DelayCopy? CopyOf(QueueRecord delayQueue, QueueRecord saved, string name, int serial)
-    {
-        if (!HasEnvelopes(delayQueue) || delayQueue.VirtualHost != saved.VirtualHost)
-            return null;
-        if (delayQueue.Copy is not null && !IsCopyFor(delayQueue, saved))
-            return null;
-        return new()
+    /// <summary>Returns the filter with which a copy of a saved delay queue serves a restored queue.</summary>
+    public static QueueRecord.DelayCopy CopyOf(QueueRecord delayQueue, QueueRecord saved, string name, int serial) =>
+        new()
         {
+            Exchange = delayQueue.Copy?.Exchange ?? (HasEnvelopes(delayQueue) ? "" : delayQueue.DelayedExchange),
+            DueMsMax = delayQueue.Copy?.DueMsMax ?? 0,
             SavedQueue = delayQueue.Copy?.SavedQueue ?? saved.Name,
             SavedSerial = delayQueue.Copy?.SavedSerial ?? SerialOf(saved),
             SavedDelayQueue = delayQueue.Copy?.SavedDelayQueue ?? StrictSourceOf(saved, delayQueue),
             Queue = name,
             Serial = serial,
         };
-    }
 
     public static bool IsCopyFor(QueueRecord delayQueue, QueueRecord queue) =>
         delayQueue.Copy is { } copy

@@ -32,7 +32,11 @@ internal static class RestoreCommand
             Scoped(
                 common,
                 RestoreScope.Queue,
-                new("queue", "Restore an AMQP queue with its bindings and all its outstanding messages.", "logctl restore queue jobs")
+                new(
+                    "queue",
+                    "Restore an AMQP queue with its bindings, its policies and all its outstanding messages.",
+                    "logctl restore queue jobs"
+                )
             ),
             Scoped(
                 common,
@@ -65,7 +69,13 @@ internal static class RestoreCommand
             "Replication factor. Default: the original or the cluster default, whichever is higher, up to the broker count."
         );
         var except = Parameter.Repeatable("--except", "PATTERN", "Omit matching topics (* and ?); _schemas omits schemas. Repeatable.");
-        var withUsers = new Option<bool>("--with-users") { Description = "Also restore missing users, ACLs and quotas." };
+        var withUsers = new Option<bool>("--with-users")
+        {
+            Description =
+                scope == RestoreScope.Queue
+                    ? "Also restore the missing permissions and limits of the virtual host."
+                    : "Also restore missing users, ACLs and quotas.",
+        };
         var withoutUsers = new Option<bool>("--without-users")
         {
             Description = "Do not restore users, ACLs and quotas, even into an empty cluster.",
@@ -78,7 +88,7 @@ internal static class RestoreCommand
         Option[] own = scope switch
         {
             RestoreScope.Topic => [newName],
-            RestoreScope.Queue => [newName, host],
+            RestoreScope.Queue => [newName, host, withUsers],
             _ => [withUsers, withoutUsers],
         };
         if (scope != RestoreScope.All)

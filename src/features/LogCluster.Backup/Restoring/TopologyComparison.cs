@@ -1,0 +1,71 @@
+using LogCluster.Backup.Runtime;
+using LogCluster.QueueService.Topologies;
+
+namespace LogCluster.Backup.Restoring;
+
+/// <summary>Looks up the exchanges, bindings and policies of the <see cref="RestoreContents"/> in the cluster.</summary>
+/// <param name="topology">Null in a cluster without AMQP.</param>
+internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, TopologyCache? topology)
+{
+    private RestoreContents Contents => plan.Contents;
+
+    private SavedTopology Saved => Contents.Topology;
+
+    /// <summary>Describes what the cluster lacks, one sentence each.</summary>
+    public IEnumerable<string> FindDifferences() =>
+        [
+            .. from exchange in Contents.Exchanges
+            where !exchange.Record.IsAutoDelete && (FindByName(exchange) as AmqpExchange)?.Record.Type != exchange.Record.Type
+            select $"The exchange {exchange.Name} in {exchange.VirtualHost} is missing, or has another type.",
+            .. from exchange in Contents.Exchanges
+            where exchange.Alternate is not null && FindByName(exchange) is AmqpExchange { Alternate: null }
+            select $"The exchange {exchange.Name} in {exchange.VirtualHost} lacks its alternate exchange {exchange.Alternate}.",
+            .. from binding in Contents.Bindings
+            where !plan.HasFailed(binding.Target) && FindByName(Saved[binding.Target]) is not null && !Has(binding)
+            select $"The exchange {Saved[binding.Source].Name} lacks a binding with the routing key '{binding.Key}' "
+                + $"to the {Saved[binding.Target]}.",
+            .. from policy in Contents.Policies where !Has(policy) select $"The policy {policy.Name} in {policy.VirtualHost} is missing.",
+            .. from queue in Contents.DeadLetterQueues
+            where !plan.HasFailed(queue.Id) && FindByName(queue) is null
+            select $"The dead-letter {queue} is missing, so its dead letters are discarded. Restore it with logctl restore queue.",
+        ];
+
+    /// <summary>Names the missing parts that other queues may share, for the preview.</summary>
+    public List<string> FindSharedChanges() =>
+        [
+            .. from exchange in Contents.Exchanges where FindByName(exchange) is null select $"the exchange {exchange.Name}",
+            .. from binding in Contents.Bindings
+            where !plan.Items.ContainsKey(binding.Target) && FindByName(Saved[binding.Target]) is not null && !Has(binding)
+            select $"a binding from {Saved[binding.Source].Name} to {Saved[binding.Target].Name}",
+            .. from policy in Contents.Policies where !Has(policy) select $"the policy {policy.Name}",
+        ];
+
+    /// <summary>Returns whether all saved bindings on the routes to a queue lead to the current queue of that name.</summary>
+    public bool HasRoutesTo(QueueRecord queue) => Saved.UpstreamOf(queue).SelectMany(target => Saved.BindingsTo[target.Id]).All(Has);
+
+    public bool Has(PolicyRecord policy) =>
+        topology?.Policies.Exists(known => known.Identity == (policy.VirtualHost, policy.Name, policy.IsOperator)) == true;
+
+    /// <summary>Returns a saved binding with current ids; null if an end is missing, or another queue has the target's name.</summary>
+    public BindingRecord? Translate(BindingRecord saved) =>
+        Saved[saved.Target] is AmqpQueue queue && RestoreOrigin.FindQueue(queue.Record, queue.Name, topology, image) is null
+            ? null
+            : TranslateByName(saved);
+
+    private bool Has(BindingRecord saved) => TranslateByName(saved) is { } binding && topology!.FindBinding(binding) is not null;
+
+    private BindingRecord? TranslateByName(BindingRecord saved) =>
+        (FindByName(Saved[saved.Source]), FindByName(Saved[saved.Target])) is ({ } source, { } target)
+            ? new()
+            {
+                Source = source.Id,
+                Target = target.Id,
+                Key = saved.Key,
+                Arguments = saved.Arguments,
+                Owner = saved.Owner,
+            }
+            : null;
+
+    private Destination? FindByName(Destination saved) =>
+        saved is AmqpQueue ? topology?.FindQueue(saved.VirtualHost, saved.Name) : topology?.FindExchange(saved.VirtualHost, saved.Name);
+}
