@@ -196,7 +196,7 @@ public sealed class DelayRestoreTests
     }
 
     [Fact]
-    public void Restoring_everything_beside_a_surviving_delay_queue_reports_the_missing_messages()
+    public void Restoring_everything_beside_a_surviving_delay_queue_recovers_the_delayed_messages()
     {
         using var cluster = WithBackup(1);
         cluster.RunAmqp(1, async channel =>
@@ -206,7 +206,38 @@ public sealed class DelayRestoreTests
             await channel.CallAsync("queue.delete", "jobs");
             await cluster.Delay(TimeSpan.FromSeconds(40));
 
-            ExpectSentence((await cluster.RestoreAsync(Everything())).Differences, "lack any JMS delayed messages");
+            Assert.Empty((await cluster.RestoreAsync(Everything())).Differences);
+            await cluster.Delay(TimeSpan.FromSeconds(5));
+            Assert.Equal(["30"], await channel.DrainAsync("jobs"));
+            Assert.Equal(["30"], await channel.DrainAsync("other"));
+        });
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("copy")]
+    public void The_copy_of_a_delayed_exchange_delivers_each_message_once_and_deletes_itself(string newName)
+    {
+        using var cluster = WithBackup(3);
+        cluster.RunAmqp(2, async channel =>
+        {
+            await channel.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
+            await channel.BindAsync(await channel.DeclareAsync("jobs"), "later");
+            foreach (var seconds in new[] { 20, 60, 150 })
+                await channel.PublishAsync("later", "", $"{seconds}", new() { ["headers"] = new Table { ["x-delay"] = seconds * 1_000 } });
+            await cluster.BackUpAsync();
+            if (newName.Length == 0)
+            {
+                await channel.CallAsync("queue.delete", "jobs");
+                ExpectSentence((await cluster.RestoreAsync(Jobs("unrouted"))).Differences, "without --as");
+                ExpectSentence((await cluster.RestoreAsync(Jobs("unrouted"))).Differences, "may lack delayed messages");
+            }
+
+            await cluster.Delay(TimeSpan.FromSeconds(30));
+            await RestoreAsync(cluster, newName);
+            await cluster.Delay(TimeSpan.FromSeconds(200));
+            Assert.Equal(["20", "60", "150"], await channel.DrainAsync(newName.Length == 0 ? "jobs" : newName));
+            Assert.Empty(DelayTopicsOf(cluster));
         });
     }
 

@@ -363,6 +363,47 @@ public sealed class RestoreComparisonTests
         int Read(string name) => (int)meters.Read($"logcluster.restore.{name}");
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(100)]
+    public void A_requested_backup_replaces_a_truncated_pack(int lengthBytes)
+    {
+        using var cluster = WithRecords();
+        var pack = cluster.KeysWith(".pack")[1];
+        cluster.Bucket.Objects[pack] = cluster.Bucket.Objects[pack][..lengthBytes];
+        cluster.Run(1, async connection =>
+        {
+            await cluster.BackUpAsync();
+            await connection.DeleteTopicAsync(Name);
+            await cluster.RestoreAsync(TopicNamed(Name));
+            Assert.Equal(ValuesOf(0, 9), await cluster.ReadAsync());
+        });
+    }
+
+    [Fact]
+    public void A_recreated_topic_requires_a_choice_even_after_its_own_deletion()
+    {
+        using var cluster = WithRecords();
+        cluster.Run(1, async connection =>
+        {
+            var goodMs = await cluster.BackUpAsync();
+            var choice = $"the deleted one with --at {PointHistory.Show(goodMs)}";
+            await connection.DeleteTopicAsync(Name);
+            await cluster.CreatePlainAsync();
+            await cluster.BackUpAsync();
+            await connection.ExpectRefusalAsync(TopicNamed(Name, "old"), choice);
+            await connection.ExpectRefusalAsync(Everything(), choice);
+            await connection.DeleteTopicAsync(Name);
+            await cluster.BackUpAsync();
+            await connection.ExpectRefusalAsync(TopicNamed(Name), choice);
+
+            await cluster.RestoreAsync(TopicNamed(Name, atMs: goodMs));
+            await cluster.BackUpAsync();
+            await cluster.RestoreAsync(TopicNamed(Name, "copy"));
+            Assert.Equal(ValuesOf(0, 9), await cluster.ReadAsync());
+        });
+    }
+
     /// <summary>Returns a cluster whose backup has three packs of three records.</summary>
     private static TestCluster WithRecords()
     {

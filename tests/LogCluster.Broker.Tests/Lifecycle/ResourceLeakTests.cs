@@ -78,6 +78,8 @@ public sealed class ResourceLeakTests
         "MaterializedView`1._published",
     ];
 
+    internal static IEnumerable<string> AllKinds => Kinds.Keys;
+
     public static TheoryData<string> KindNames => [.. Kinds.Keys];
 
     [Fact]
