@@ -59,7 +59,7 @@ public sealed class QueueNode
     public QueueNode(AmqpContext node, LeaderRouter router)
     {
         _node = node;
-        var protocol = new LinkProtocol(RpcCalls.SendLinkFrame, new LinkBodies(node.Budgets.Bodies), CallTimeout)
+        var protocol = new LinkProtocol(RpcCalls.SendLinkFrame, new QueueLinkCodec(node.Budgets.Bodies), CallTimeout)
         {
             OnBreak = OnBreak,
             OnKafkaPeer = peer => node.Runtime.Logging.Of(LogArea.Groups).LogAmqpPeerRunsKafka(peer),
@@ -75,7 +75,7 @@ public sealed class QueueNode
         _frontend = new(node, topology, _links, new(topology, _links, node));
         _frontend.RegisterHandlers();
         var delays = new DelaySurvey(topology, _links, node);
-        _links.Route<DelayInquiry>((inquiry, call) => _links.Respond(call, delays.Serve(inquiry)));
+        _links.HandleInOrder<DelayInquiry>((inquiry, call) => _links.Respond(call, delays.Serve(inquiry)));
         _links.Handle<DelayBacklog, DelayBacklog?>(request => DelayBackpressure.ServeAsync(request, node));
         _leaders = new(
             topology,

@@ -32,7 +32,7 @@ internal sealed class KafkaApis(
 )
 {
     private readonly MetadataCache _metadata = services.Metadata;
-    private readonly NodeQueues _queues = replicas.Parts.Require<NodeQueues>();
+    private readonly ShareGroupPart _queues = replicas.Parts.Require<ShareGroupPart>();
     private readonly AdvertisedListeners _advertised = new(settings, services.Metadata);
 
     /// <summary>Wraps a broker's API table in the gateway protocol.</summary>
@@ -94,7 +94,7 @@ internal sealed class KafkaApis(
 
     private IReadOnlyList<IApiHandler> OfEveryNode(ControllerClient controller, bool isController)
     {
-        var declarations = _queues.Parts.Services.Declarations;
+        var declarations = _queues.Engine.Services.Declarations;
         var topics = new TopicService(
             new(controller, _metadata, config, settings.MakesItsOwnCluster),
             controller,
@@ -154,7 +154,7 @@ internal sealed class KafkaApis(
             new LeaveGroupHandler(groups),
             new ListGroupsHandler(groups),
             new DescribeGroupsHandler(groups),
-            new DeleteGroupsHandler(groups, _queues.Parts),
+            new DeleteGroupsHandler(groups, _queues.Engine),
             new ConsumerGroupHeartbeatHandler(groups, consumer),
             new ConsumerGroupDescribeHandler(groups, consumer),
             new StreamsGroupHeartbeatHandler(services.Topics, groups, streams),
@@ -168,7 +168,7 @@ internal sealed class KafkaApis(
 
     private IReadOnlyList<IApiHandler> OfQueues()
     {
-        var queues = _queues.Parts;
+        var queues = _queues.Engine;
         var share = ProtocolOf("share", FeatureLevels.ShareVersionName);
         return
         [

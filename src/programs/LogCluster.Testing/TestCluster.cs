@@ -114,7 +114,7 @@ public sealed class TestCluster : IAsyncDisposable
     /// <returns>For example <c>amqp://guest:guest@127.0.0.1:40124</c>.</returns>
     /// <exception cref="ArgumentException">There is no such user.</exception>
     public Uri AmqpUri(string? user = null, TestNode? node = null) =>
-        _setup.AmqpUriOf((node ?? _nodes[0]).Machine.Protocols[FeatureCalls.AmqpListener].Local.Address, user);
+        _setup.AmqpUriOf((node ?? _nodes[0]).Machine.Protocols[BrokerNodeExtensions.AmqpListener].Local.Address, user);
 
     /// <summary>Like <see cref="AmqpUri"/>, for a client in a container.</summary>
     /// <param name="user">As for <see cref="AmqpUri"/>.</param>
@@ -123,7 +123,10 @@ public sealed class TestCluster : IAsyncDisposable
     /// <exception cref="ArgumentException">There is no such user.</exception>
     /// <exception cref="InvalidOperationException"><see cref="TestClusterOptions.HostForContainers"/> is not set.</exception>
     public Uri AmqpUriForContainers(string? user = null, TestNode? node = null) =>
-        _setup.AmqpUriOf(_setup.AddressForContainers((node ?? _nodes[0]).Machine.Protocols[FeatureCalls.AmqpListener].ForContainers), user);
+        _setup.AmqpUriOf(
+            _setup.AddressForContainers((node ?? _nodes[0]).Machine.Protocols[BrokerNodeExtensions.AmqpListener].ForContainers),
+            user
+        );
 
     /// <summary>Creates a topic. Without this call, the first producer creates it with one partition.</summary>
     /// <param name="name">The name of the topic.</param>

@@ -119,7 +119,7 @@ public sealed class RevocationTests : IDisposable
     /// <summary>The reasons that <c>logctl health</c> would show.</summary>
     private string WaitReasons()
     {
-        if (_node.Broker.Node.Part<NodeExchanges>().Led.All.SingleOrDefault() is { } exchange)
+        if (_node.Broker.Node.Part<ExchangePart>().Led.All.SingleOrDefault() is { } exchange)
             return string.Concat(exchange.LastReport.WaitReasons);
         var described = _node.Call(new DescribeShareGroupOffsetsRequest { Groups = [new() { GroupId = Worker.Group, Topics = null }] }, 1);
         return VersionPrefix.Decode<QueueNotes>(described.Groups[0].Topics[0].Partitions[0].Notes)!.WaitReason;

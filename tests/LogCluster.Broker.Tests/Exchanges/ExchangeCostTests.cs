@@ -84,7 +84,7 @@ public sealed class ExchangeCostTests : IDisposable
         AsyncLock.Releaser TakeLargeTurn()
         {
             AsyncLock.Releaser turn = default;
-            _node.Broker.Run(async () => turn = await _node.Broker.Node.Part<NodeExchanges>().Services.LargeTurns.AcquireAsync());
+            _node.Broker.Run(async () => turn = await _node.Broker.Node.Part<ExchangePart>().Services.LargeTurns.AcquireAsync());
             return turn;
         }
     }

@@ -81,7 +81,7 @@ public sealed class ProduceRouterTests : IDisposable
         var leader = topic.Partitions[0].Leader.Value;
         var id = isOnLeader ? leader : (leader % 3) + 1;
         var node = _cluster.Node(id);
-        var writes = node.Services!.ProduceOver(node.Part<NodeQueues>().Parts.Services.Router);
+        var writes = node.Services!.ProduceOver(node.Part<ShareGroupPart>().Engine.Services.Router);
         using var batch = new RecordBatchBuilder();
         var bytes = TextRecord.Write(batch, timestampMs: 0, [record]);
         var result = new RoutedResult(ErrorCode.UnknownServerError);

@@ -206,7 +206,7 @@ public sealed class SecondProtocolTests : IDisposable
         node.Services!.Listeners.Listen(
             node.Addresses[0].Name,
             address,
-            new TextProtocol(node.Services, node.Part<NodeQueues>().Sessions, time),
+            new TextProtocol(node.Services, node.Part<ShareGroupPart>().Sessions, time),
             "text"
         );
 

@@ -12,7 +12,7 @@ internal sealed class TextModule : INodeModule
 
     public void Install(ModuleHost host)
     {
-        var queues = host.Parts.Require<NodeQueues>().Sessions;
+        var queues = host.Parts.Require<ShareGroupPart>().Sessions;
         host.Listen(Listener, clientId: "text", () => new TextProtocol(host.Services, queues, host.Node.Runtime.Time));
     }
 }

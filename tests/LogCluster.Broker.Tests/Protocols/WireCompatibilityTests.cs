@@ -131,7 +131,7 @@ public sealed class WireCompatibilityTests
 
     private static void Expect(IMessage message, sbyte kind, string hex)
     {
-        var decoded = SharedLayouts.Unpack(MessageKinds.Decode(kind, BytesOf(hex)));
+        var decoded = V011WireFormat.Unpack(MessageKinds.Decode(kind, BytesOf(hex)));
         Assert.IsType(message.GetType(), decoded);
         Assert.Equal(BytesOf(hex), VersionPrefix.Encode(decoded));
         Assert.Equal(BytesOf(hex), VersionPrefix.Encode(message));

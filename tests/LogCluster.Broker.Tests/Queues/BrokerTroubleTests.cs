@@ -107,7 +107,7 @@ public sealed class BrokerTroubleTests : IDisposable
         var replicas = _node.Broker.Node.Replicas!;
         _node.Broker.Interleave = () =>
         {
-            if (replicas.Parts.Require<NodeQueues>().Parts.Partitions.All.Exists(queue => queue.IsLockHeld))
+            if (replicas.Parts.Require<ShareGroupPart>().Engine.Partitions.All.Exists(queue => queue.IsLockHeld))
                 replicas.Partitions.Find(Worker.Topic, 0)!.DeleteBelow(deleted);
         };
         Put("a", "b", "c");

@@ -36,7 +36,7 @@ internal static class AllCalls
         RecordCalls.Add(calls);
         FetchCalls.Add(calls);
         ReplicaCalls.Add(calls);
-        FeatureCalls.Add(calls);
+        BrokerNodeExtensions.Add(calls);
         GroupMemberCalls.Add(calls);
         StaticMemberCalls.Add(calls);
         GroupOffsetCalls.Add(calls);

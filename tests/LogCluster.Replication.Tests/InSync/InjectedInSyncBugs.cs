@@ -21,12 +21,12 @@ internal static class InjectedInSyncBugs
 
     private sealed class WaitsForNoReplica : InSyncRules
     {
-        public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => false;
+        public override bool LimitsHighWatermark(bool isInMaximalIsr, bool isAboutToJoin) => false;
     }
 
     private sealed class ShrinksBeforeTheAnswer : InSyncRules
     {
-        public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
+        public override bool IsInMaximalIsr(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
             pending?.Contains(broker) ?? isCommitted;
     }
 
@@ -57,6 +57,6 @@ internal static class InjectedInSyncBugs
 
     private sealed class CountsNonMembers : InSyncRules
     {
-        public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => !mayBeMember;
+        public override bool LimitsHighWatermark(bool isInMaximalIsr, bool isAboutToJoin) => !isInMaximalIsr;
     }
 }

@@ -110,7 +110,7 @@ public static class ClusterBugList
 
     private sealed class WaitsForNoReplica : InSyncRules
     {
-        public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => false;
+        public override bool LimitsHighWatermark(bool isInMaximalIsr, bool isAboutToJoin) => false;
     }
 
     private sealed class NeedsOneInSync : InSyncRules
@@ -125,12 +125,12 @@ public static class ClusterBugList
 
     private sealed class WaitsForReplicasOutOfSync : InSyncRules
     {
-        public override bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => !mayBeMember;
+        public override bool LimitsHighWatermark(bool isInMaximalIsr, bool isAboutToJoin) => !isInMaximalIsr;
     }
 
     private sealed class ShrinksAtOnce : InSyncRules
     {
-        public override bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
+        public override bool IsInMaximalIsr(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
             pending?.Contains(broker) ?? isCommitted;
     }
 

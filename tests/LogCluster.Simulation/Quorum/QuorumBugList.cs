@@ -34,7 +34,7 @@ public static class QuorumBugList
 
     private sealed class VotesTwice : QuorumRules
     {
-        public override bool IsVoteFree(ElectionState election, ReplicaKey candidate) => election.Leader == NodeId.None;
+        public override bool MayGrantVote(ElectionState election, ReplicaKey candidate) => election.Leader == NodeId.None;
     }
 
     private sealed class VotesForShorterLog : QuorumRules
@@ -44,7 +44,7 @@ public static class QuorumBugList
 
     private sealed class CommitsOlderEpoch : QuorumRules
     {
-        public override bool IsOfEpoch(long offset, long epochStartOffset) => true;
+        public override bool IncludesCurrentEpoch(long offset, long epochStartOffset) => true;
     }
 
     private sealed class NoTruncationCheck : QuorumRules

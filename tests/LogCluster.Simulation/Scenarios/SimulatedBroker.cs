@@ -188,7 +188,7 @@ internal sealed class SimulatedBroker(SimulatedWorld world, string name, NodeCon
 
     /// <summary>A queue reads the log under the lock of its share partition.</summary>
     private bool HoldsQueueLock() =>
-        _node?.Replicas?.Parts.Find<NodeQueues>()?.Parts.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
+        _node?.Replicas?.Parts.Find<ShareGroupPart>()?.Engine.Partitions.All.Exists(queue => queue.IsLockHeld) == true;
 
     /// <summary>
     /// From now on the node appends and serves records while it flushes the journal or a compacted segment. A stop, a failure or a

@@ -82,7 +82,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     /// <summary>
     /// The target is the exchange itself; see <see cref="CrossPartitionRecords"/>. A refused relay holds up no other one.
     /// </summary>
-    private bool HasRelays => Topic == exchange.Id.Topic;
+    private bool IsCrossPartition => Topic == exchange.Id.Topic;
 
     private static int ShipmentBytesMax => Knob.Of(1 << 20, min: 128);
 
@@ -171,7 +171,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             return null;
         var first = Fit(Deliveries.First());
         var hasOtherPlace =
-            (all.CanDeadLetter(Topic) && !HasRelays) || (_target is not null && !IsSiding && (HasRelays || IsDeadLetter(first.Message)));
+            (all.CanDeadLetter(Topic) && !IsCrossPartition)
+            || (_target is not null && !IsSiding && (IsCrossPartition || IsDeadLetter(first.Message)));
         // Without another place it is sent again, because only an attempt shows that such a refusal has ended.
         var refusal = first.Refusal
             ?? (hasOtherPlace && _refused is { } last && last.Record.IsFittedLike(first.Record) ? last.Reason : null);
@@ -241,7 +242,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
         var reason = WaitReason;
         if (kept.Count < _deliveries.Count)
         {
-            if (!HasRelays)
+            if (!IsCrossPartition)
                 exchange.OnDelivered(_deliveries.Count - kept.Count, _deliveries[0].Message.DueMs);
             RemoveDeliveries();
             // Their old keys put them before all later messages.
@@ -324,9 +325,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
 
     private void SetAside(ExchangeMessage message, WaitReason refusal)
     {
-        if (HasRelays && CrossPartitionRecords.TryTakeBack(message))
+        if (IsCrossPartition && CrossPartitionRecords.TryTakeBack(message))
             all.RelayRefused(message);
-        else if (HasRelays || !all.TryDeadLetter(message, Topic, $"its target {refusal}"))
+        else if (IsCrossPartition || !all.TryDeadLetter(message, Topic, $"its target {refusal}"))
             all.Add(message, Topic + SidingMark);
     }
 

@@ -177,7 +177,7 @@ internal sealed class ChannelPublisher
     private bool IsSingleWrite() =>
         _transaction is [{ Queues: [{ IsInMemory: false, IsDelayQueue: false } queue] }, _, ..]
         && queue.PartitionCount(Node.Image) == 1
-        && !RoomSurvey.MayReject(queue, _session.Topology)
+        && !QueueCapacityCheck.MayReject(queue, _session.Topology)
         && _transaction.TrueForAll(routed => routed is { Queues: [var target], Replies: null } && target.Id == queue.Id)
         && _transaction.Sum(static routed => (long)routed.Message.Bytes.Length) <= CommitWriter.CommitBatchBytes;
 

@@ -26,7 +26,7 @@ internal sealed class ClientIdClaim(ClientSession session)
             if (session.QueueFrontend.ClientIds.TryAdd(Key, session.Id) && (IsGenerated || !await IsUsedElsewhereAsync()))
                 return true;
             Release();
-            await session.Node.PauseAsync(1 + (session.Node.NewNumber() % RetryPauseMsMax));
+            await session.Node.PauseAsync(1 + (session.Node.NextRandom() % RetryPauseMsMax));
         }
 
         return false;

@@ -219,7 +219,7 @@ internal sealed class LeaderSession : ILinkReceiver
             return;
         }
 
-        LinkBodies.Release(report);
+        QueueLinkCodec.Release(report);
         PostRefusal(report.Epoch, bytes);
     }
 
@@ -239,7 +239,7 @@ internal sealed class LeaderSession : ILinkReceiver
             }
             finally
             {
-                LinkBodies.Release(report);
+                QueueLinkCodec.Release(report);
             }
         });
 

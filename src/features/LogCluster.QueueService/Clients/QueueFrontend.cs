@@ -32,9 +32,9 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
     /// <summary>Routes the link messages for channels to their <see cref="Addresses"/>.</summary>
     public void RegisterHandlers()
     {
-        Links.Route<QueueReport>(OnReport);
-        Links.Route<DirectReply>(OnReply);
-        Links.Route<QueueRollCall>(OnRollCall);
+        Links.HandleInOrder<QueueReport>(OnReport);
+        Links.HandleInOrder<DirectReply>(OnReply);
+        Links.HandleInOrder<QueueRollCall>(OnRollCall);
     }
 
     private void OnReport(QueueReport report, Incoming message)
@@ -47,7 +47,7 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
         // A leader that has paused may have read a late frame from before this node's restart, and now serves its channel.
         Links.Announce(message.From);
-        LinkBodies.Release(report);
+        QueueLinkCodec.Release(report);
     }
 
     private void OnReply(DirectReply reply, Incoming call)
@@ -58,7 +58,7 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
             return;
         }
 
-        LinkBodies.Release(reply);
+        QueueLinkCodec.Release(reply);
         Links.Respond(call, new QueueCounts());
     }
 

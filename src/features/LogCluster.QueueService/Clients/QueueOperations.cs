@@ -285,7 +285,7 @@ internal sealed class QueueOperations(ClientSession session)
             FollowsRabbit43 = arguments.IsAutoCreated
                 ? arguments.IsQuorum
                 : request.IsForLink || (arguments.IsQuorum && behavior.FollowsRabbit43),
-            Subscription = request.Subscription?.ToRecord(Node.NewNumber()),
+            Subscription = request.Subscription?.ToRecord(Node.NextRandom()),
         };
         var queue = new AmqpQueue(record);
         if (record.OwnsTopic)

@@ -171,7 +171,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         return _finishedCount - finishedCount;
     }
 
-    /// <summary>Adds the target queues to the response for a <see cref="RoomSurvey"/>.</summary>
+    /// <summary>Adds the target queues to the response for a <see cref="QueueCapacityCheck"/>.</summary>
     public QueueRoom WithTargets(QueueRoom room)
     {
         foreach (var (key, outbox) in _outboxes)

@@ -80,7 +80,7 @@ internal sealed class LeaderTable(
         });
 
     private void Handle<T>(Func<T, (Uuid, int)> partitionOf, LeaderHandler handle)
-        where T : IMessage => links.Route<T>((body, message) => Post(partitionOf(body), message, handle));
+        where T : IMessage => links.HandleInOrder<T>((body, message) => Post(partitionOf(body), message, handle));
 
     private void Post((Uuid Queue, int Partition) target, Incoming message, LeaderHandler handle)
     {

@@ -289,7 +289,7 @@ internal sealed class QueueLeader
     public void Append(QueueAppend append, Incoming call)
     {
         _links.Respond(call, new QueueCounts { Messages = _store.Append(append.Contents) });
-        LinkBodies.Release(append);
+        QueueLinkCodec.Release(append);
     }
 
     public void ApplyHandover(QueueHandover former, Incoming call)

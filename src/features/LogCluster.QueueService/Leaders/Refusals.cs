@@ -10,7 +10,7 @@ internal static class Refusals
     /// <summary>Rejects a request that no leader serves, so that its sender retries.</summary>
     public static void Refuse(this NodeLinks links, Incoming message)
     {
-        LinkBodies.Release(message.Body);
+        QueueLinkCodec.Release(message.Body);
         if (message.Body is QueueUpdate update)
             links.Send(
                 message.From,

@@ -50,7 +50,7 @@ internal sealed class TransactionParticipant(
     /// <summary>Releases a step's request, and sends its result once the queue state is stored.</summary>
     public void RespondWhenStored(Incoming request, ErrorCode error)
     {
-        LinkBodies.Release(request.Body);
+        QueueLinkCodec.Release(request.Body);
         var storing = store.StoreAsync();
         node.Spawn(async () => links.Respond(request, await storing ? new TransactionResponse { Code = (short)error } : null));
     }

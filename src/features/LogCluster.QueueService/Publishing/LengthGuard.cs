@@ -5,7 +5,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.QueueService.Publishing;
 
 /// <summary>
-/// Rejects the messages for which a <see cref="RoomSurvey"/> finds no room. The writer checks before each batch, so only concurrent
+/// Rejects the messages for which a <see cref="QueueCapacityCheck"/> finds no room. The writer checks before each batch, so only concurrent
 /// writers on several nodes can exceed a limit. Thread-safe.
 /// </summary>
 internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, AmqpContext node)
@@ -16,7 +16,7 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, A
     /// <summary>Truncates a batch to the prefix that is entirely accepted or entirely rejected. Returns whether it is accepted.</summary>
     public async ValueTask<bool> AdmitAsync(AmqpQueue queue, List<Publication> batch)
     {
-        while (!node.IsStopped && RoomSurvey.MayReject(queue, topology) && topology.OptionsOf(queue.Id) is { } options)
+        while (!node.IsStopped && QueueCapacityCheck.MayReject(queue, topology) && topology.OptionsOf(queue.Id) is { } options)
         {
             if (await writers.Rooms.ForPublishersAsync(queue) is not { } room)
             {

@@ -36,7 +36,7 @@ internal abstract class QueueWriter(AmqpQueue queue, LengthGuard guard, Topology
     protected bool Forwards => (topology.OptionsOf(queue.Id) ?? queue.Options).Declaration.RoutesDeadLetters;
 
     /// <summary>Whether the <see cref="LengthGuard"/> must see the result of each batch before it admits the next.</summary>
-    protected bool RejectsOverflow => RoomSurvey.MayReject(queue, topology);
+    protected bool RejectsOverflow => QueueCapacityCheck.MayReject(queue, topology);
 
     /// <summary>The next batch if it has already been sent, so that it must be retried unchanged; otherwise null.</summary>
     protected virtual List<Publication>? SentAhead => null;

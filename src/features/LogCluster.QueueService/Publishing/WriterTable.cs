@@ -12,7 +12,7 @@ internal sealed class WriterTable(TopologyCache topology, NodeLinks links, AmqpC
 {
     private readonly ConcurrentDictionary<Uuid, Dictionary<int, QueueWriter>> _byQueue = new();
 
-    public RoomSurvey Rooms { get; } = new(topology, links, node);
+    public QueueCapacityCheck Rooms { get; } = new(topology, links, node);
 
     private LengthGuard Guard => field ??= new(this, topology, node);
 

@@ -115,7 +115,7 @@ public sealed class AmqpContext(NodeId self, NodeRuntime runtime, NodeReplicatio
     }
 
     /// <summary>Returns a non-negative random number.</summary>
-    public int NewNumber()
+    public int NextRandom()
     {
         lock (_random)
             return _random.Next();

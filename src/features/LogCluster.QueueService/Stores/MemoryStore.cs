@@ -53,7 +53,7 @@ internal sealed class MemoryStore : IQueueStore, IQueueObserver
         var user = Caller.TryParse(queue.Record.Owner)?.Principal;
         (_memory, _spill) = (new(node.Budgets.AmqpTemporary.ShareOf(user)), new(node, user));
         _window = new(ShareState.None with { StartOffset = 0 }, null, QueueSettings.Of(_declaration), node.Queues.Services.Rules, this);
-        LeaderEpoch = node.NewNumber();
+        LeaderEpoch = node.NextRandom();
     }
 
     public bool IsClosed => false;

@@ -61,12 +61,12 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
     /// <summary>Fails the commit unless all its messages fit the queues that reject publishes at their length limits.</summary>
     private async Task CheckLengthLimitsAsync(CommitPlan plan, CommitAttempts attempts)
     {
-        var rooms = new RoomSurvey(topology, links, node);
+        var rooms = new QueueCapacityCheck(topology, links, node);
         foreach (var (id, (count, bodyBytes)) in plan.Totals)
         {
             await attempts.RetryAsync("the length of a queue", async () =>
             {
-                if (topology.FindQueue(id) is not { } queue || !RoomSurvey.MayReject(queue, topology))
+                if (topology.FindQueue(id) is not { } queue || !QueueCapacityCheck.MayReject(queue, topology))
                     return ErrorCode.None;
                 if (await rooms.ForPublishersAsync(queue) is not { } room)
                     return ErrorCode.RequestTimedOut;

@@ -118,16 +118,16 @@ internal sealed class InSyncLeader
         var committed = logEndOffset;
         foreach (var follower in followers)
         {
-            if (follower.EndOffset < committed && HoldsBack(follower, logEndOffset, monotonicMs))
+            if (follower.EndOffset < committed && LimitsHighWatermark(follower, logEndOffset, monotonicMs))
                 committed = follower.EndOffset;
         }
 
         return committed;
     }
 
-    private bool HoldsBack(FollowerProgress follower, long logEndOffset, long monotonicMs) =>
-        _parameters.Rules.HoldsBack(
-            _parameters.Rules.MayBeMember(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
+    private bool LimitsHighWatermark(FollowerProgress follower, long logEndOffset, long monotonicMs) =>
+        _parameters.Rules.LimitsHighWatermark(
+            _parameters.Rules.IsInMaximalIsr(InSync.Members.Contains(follower.Broker), InSync.Pending, follower.Broker),
             IsAboutToJoin(follower, logEndOffset, monotonicMs)
         );
 

@@ -7,7 +7,8 @@ namespace LogCluster.Replication.InSync;
 /// The safety rules of ISR replication, each a pure function. The controller may elect any ISR member without comparing logs, so these
 /// rules ensure that every member can lead:
 /// <list type="bullet">
-/// <item>Every member has all committed records. See <see cref="MayCommit"/>, <see cref="MayBeMember"/> and <see cref="HoldsBack"/>.</item>
+/// <item>Every member has all committed records. See <see cref="MayCommit"/>, <see cref="IsInMaximalIsr"/> and
+/// <see cref="LimitsHighWatermark"/>.</item>
 /// <item>A replica joins only with those records. See <see cref="MayJoin"/>, <see cref="JoinOffset"/> and
 /// <see cref="IsCurrentBrokerEpoch"/>.</item>
 /// <item>Replicas agree on their content. See <see cref="DivergenceRules"/> and <see cref="MayHaveMissedRemoval"/>.</item>
@@ -35,14 +36,14 @@ internal class InSyncRules : DivergenceRules
     /// Returns whether a broker is in the committed or the proposed ISR. While a proposal is pending, the controller may elect a leader
     /// from either set (KIP-497).
     /// </summary>
-    public virtual bool MayBeMember(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
+    public virtual bool IsInMaximalIsr(bool isCommitted, InSyncProposal? pending, NodeId broker) =>
         isCommitted || pending?.Contains(broker) == true;
 
     /// <summary>
     /// Returns whether the high watermark must wait for a replica. It waits for committed and proposed ISR members. It also waits for a
     /// replica that is about to join, which otherwise could never catch up.
     /// </summary>
-    public virtual bool HoldsBack(bool mayBeMember, bool isAboutToJoin) => mayBeMember || isAboutToJoin;
+    public virtual bool LimitsHighWatermark(bool isInMaximalIsr, bool isAboutToJoin) => isInMaximalIsr || isAboutToJoin;
 
     /// <summary>
     /// Returns whether a replica may join the ISR. It must have all committed records and all records of earlier leader epochs, which the

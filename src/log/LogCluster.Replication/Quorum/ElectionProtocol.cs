@@ -77,7 +77,7 @@ internal sealed class ElectionProtocol(QuorumState state)
             state.BecomeUnattached(request.Epoch, monotonicMs);
         var granted =
             state.Rules.IsUpToDate(request.End, state.Rules.LostEnd(state.Log) ?? state.Log.End)
-            && (request.IsPreVote ? WouldGrantVote() : state.Rules.IsVoteFree(state.Election, request.From));
+            && (request.IsPreVote ? WouldGrantVote() : state.Rules.MayGrantVote(state.Election, request.From));
         if (granted && !request.IsPreVote)
             GrantVote(request.From, monotonicMs);
         Answer(request, ErrorCode.None, granted);

@@ -58,7 +58,7 @@ internal sealed class FetchProtocol(QuorumState state)
     /// high watermark may be behind that of the previous leader.
     /// </summary>
     private long ServedHighWatermark(LeaderRole leader) =>
-        state.Rules.IsOfEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;
+        state.Rules.IncludesCurrentEpoch(state.HighWatermark, leader.EpochStartOffset) ? state.HighWatermark : -1;
 
     private RaftFetchResponse ResponseTo(RaftFetchRequest request, ErrorCode error) =>
         new(state.Self, request.From, request.RequestId, error, state.Epoch, state.KnownLeader);
@@ -86,7 +86,7 @@ internal sealed class FetchProtocol(QuorumState state)
         var voters = state.Voters;
         var ends = voters.Keys.Select(voter => EndOffsetOf(leader, voter)).ToList();
         var offset = state.Rules.MajorityOffset(ends, voters.MajorityCount);
-        if (state.Rules.IsOfEpoch(offset, leader.EpochStartOffset))
+        if (state.Rules.IncludesCurrentEpoch(offset, leader.EpochStartOffset))
             state.AdvanceHighWatermark(offset);
     }
 

@@ -6,10 +6,10 @@ namespace LogCluster.Replication.Quorum;
 /// <summary>
 /// The safety rules of Raft, each a pure function. Together they provide these guarantees (Raft paper, figure 3):
 /// <list type="bullet">
-/// <item>Election safety: an epoch has at most one leader. See <see cref="IsVoteFree"/>, <see cref="IsElected"/>,
+/// <item>Election safety: an epoch has at most one leader. See <see cref="MayGrantVote"/>, <see cref="IsElected"/>,
 /// <see cref="IsAddressee"/> and <see cref="MayChangeVoters"/>. A vote is also durable before it is sent (<see cref="RaftOutput"/>).</item>
 /// <item>Leader completeness: a leader has every committed record. See <see cref="IsUpToDate"/> and <see cref="LostEnd"/> for elections,
-/// and <see cref="MajorityOffset"/>, <see cref="OwnEndOffset"/> and <see cref="IsOfEpoch"/> for commits.</item>
+/// and <see cref="MajorityOffset"/>, <see cref="OwnEndOffset"/> and <see cref="IncludesCurrentEpoch"/> for commits.</item>
 /// <item>Log matching: logs with the same epoch at an offset are equal up to that offset. See <see cref="DivergenceRules"/> and
 /// <see cref="LeadsAfterRestart"/>.</item>
 /// </list>
@@ -37,7 +37,7 @@ internal class QuorumRules : DivergenceRules
     /// Returns whether this voter may vote for the candidate. It has one vote per epoch, and none once the leader is known. A second vote
     /// could complete a second majority (Raft, 5.2).
     /// </summary>
-    public virtual bool IsVoteFree(ElectionState election, ReplicaKey candidate) =>
+    public virtual bool MayGrantVote(ElectionState election, ReplicaKey candidate) =>
         election.Leader == NodeId.None
         && (election.VotedFor == NodeId.None || new ReplicaKey(election.VotedFor, election.VotedForDirectory) == candidate);
 
@@ -63,7 +63,7 @@ internal class QuorumRules : DivergenceRules
     /// Returns whether the log below the offset includes a record of the leader's epoch. Only then may older records be committed. Until
     /// then, a voter with a newer last epoch could still be elected and overwrite them, even on a majority (Raft, 5.4.2).
     /// </summary>
-    public virtual bool IsOfEpoch(long offset, long epochStartOffset) => offset > epochStartOffset;
+    public virtual bool IncludesCurrentEpoch(long offset, long epochStartOffset) => offset > epochStartOffset;
 
     /// <summary>
     /// Returns the offset that the leader itself contributes to the majority: its flushed offset. A power failure could otherwise leave a
@@ -76,7 +76,7 @@ internal class QuorumRules : DivergenceRules
     /// two voter sets could have disjoint majorities (KIP-853).
     /// </summary>
     public virtual bool MayChangeVoters(long latestVotersOffset, long highWatermark, long epochStartOffset) =>
-        latestVotersOffset < highWatermark && IsOfEpoch(highWatermark, epochStartOffset);
+        latestVotersOffset < highWatermark && IncludesCurrentEpoch(highWatermark, epochStartOffset);
 
     /// <summary>
     /// Returns whether a restarted leader resumes its leadership. It must not: it may have lost records, and it does not know its

@@ -50,7 +50,7 @@ public interface ILinkHost
     bool IsStopped { get; }
 
     /// <summary>Returns a non-negative random number.</summary>
-    int NewNumber();
+    int NextRandom();
 
     /// <summary>Schedules background work to run after the caller yields, and reports any failure of that work.</summary>
     void Spawn(Func<Task> work);

@@ -21,7 +21,7 @@ public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRoute
     private readonly Dictionary<long, (NodeId Peer, TaskCompletionSource<IMessage?> Response)> _calls = [];
 
     /// <summary>The last call id. It starts at a random value, so that a response from before a restart matches no call.</summary>
-    private long _lastCallId = (long)node.NewNumber() << 30;
+    private long _lastCallId = (long)node.NextRandom() << 30;
 
     /// <summary>Registers the handler of a call. A null result or an <see cref="IOException"/> makes the caller retry.</summary>
     public void Handle<TRequest, TResponse>(Func<TRequest, Task<TResponse>> serve)
@@ -32,7 +32,7 @@ public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRoute
     public void Handle<TRequest, TResponse>(Func<TRequest, NodeId, Task<TResponse>> serve)
         where TRequest : IMessage
         where TResponse : IMessage? =>
-        Route<TRequest>(
+        HandleInOrder<TRequest>(
             (request, call) =>
                 node.Spawn(async () =>
                 {
@@ -51,7 +51,7 @@ public sealed class NodeLinks(LinkProtocol protocol, ILinkHost node, LeaderRoute
     /// Registers a receiver that gets its messages in stream order, on any thread. It must not block, and must <see cref="Respond"/> to
     /// each call eventually.
     /// </summary>
-    public void Route<TMessage>(Action<TMessage, Incoming> receive)
+    public void HandleInOrder<TMessage>(Action<TMessage, Incoming> receive)
         where TMessage : IMessage
     {
         var label = new KeyValuePair<string, object?>("operation", typeof(TMessage).Name);

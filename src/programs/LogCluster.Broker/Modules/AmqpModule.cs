@@ -45,8 +45,8 @@ internal sealed class AmqpModule(Installation? installation) : INodeModule
 
     public void Install(ModuleHost host)
     {
-        var queues = host.Parts.Require<NodeQueues>().Parts.Services;
-        var amqp = host.Parts.Add(new NodeAmqp(host, new AmqpBudgets(host.Budgets, queues.Memory), installation));
+        var queues = host.Parts.Require<ShareGroupPart>().Engine.Services;
+        var amqp = host.Parts.Add(new AmqpPart(host, new AmqpBudgets(host.Budgets, queues.Memory), installation));
         queues.DeclarationSource.Register(amqp);
         amqp.Register(host.Services.BrokerCalls);
         host.AddControllerCall(RpcCalls.AlterAmqpCatalog, (controller, request) =>
@@ -60,7 +60,7 @@ internal sealed class AmqpModule(Installation? installation) : INodeModule
 /// Hosts a node's queue service and AMQP protocols. It is built only when this broker has an AMQP listener, or the cluster has an AMQP
 /// topology. Thread-safe.
 /// </summary>
-internal sealed class NodeAmqp(ModuleHost host, AmqpBudgets budgets, Installation? installation) : INodePart, IQueueDeclarations
+internal sealed class AmqpPart(ModuleHost host, AmqpBudgets budgets, Installation? installation) : INodePart, IQueueDeclarations
 {
     private readonly Lock _lock = new();
     private bool _isRunning;
@@ -214,13 +214,13 @@ internal sealed class NodeAmqp(ModuleHost host, AmqpBudgets budgets, Installatio
 
     private AmqpContext CreateContext()
     {
-        var (node, services, queues) = (host.Node, host.Services, host.Parts.Require<NodeQueues>());
+        var (node, services, queues) = (host.Node, host.Services, host.Parts.Require<ShareGroupPart>());
         return new(node.Self, node.Runtime, node.Replication, node.Live)
         {
             Loop = node.Runtime.Network.LoopContext,
             Partitions = node.Partitions,
-            Queues = queues.Parts,
-            Exchanges = host.Parts.Require<NodeExchanges>().Led,
+            Queues = queues.Engine,
+            Exchanges = host.Parts.Require<ExchangePart>().Led,
             Groups = services.Groups,
             ProducerIds = services.Transactions.ProducerIds,
             Authorizer = services.Authorizer,

@@ -21,7 +21,7 @@ internal sealed class BackupModule : INodeModule
         var service = new Lazy<BackupService>(() =>
             new(CreateContext(host, memory), services.Authorizer, services.BrokerCalls, () => host.OpenRouter("backup"))
         );
-        var backup = host.Parts.Add(new NodeBackup(host.Node, service, host.Stopping));
+        var backup = host.Parts.Add(new BackupPart(host.Node, service, host.Stopping));
         new BackupHandlers(services.BrokerCalls, () => service.Value, () => backup.UsesThreadPool).Register();
         host.AddControllerCall(RpcCalls.RestoreMetadata, (controller, request) =>
             controller.RestoreMetadataAsync(request, services.Metadata.Current)
@@ -30,7 +30,7 @@ internal sealed class BackupModule : INodeModule
 
     private static BackupContext CreateContext(ModuleHost host, MemoryBudget memory)
     {
-        var (node, services, queues) = (host.Node, host.Services, host.Parts.Require<NodeQueues>());
+        var (node, services, queues) = (host.Node, host.Services, host.Parts.Require<ShareGroupPart>());
         return new()
         {
             Self = node.Self,
@@ -42,16 +42,16 @@ internal sealed class BackupModule : INodeModule
             Groups = services.Groups,
             Transactions = services.Transactions.Coordinator,
             ProducerIds = services.Transactions.ProducerIds,
-            Queues = queues.Parts,
-            Exchanges = host.Parts.Require<NodeExchanges>().Services,
+            Queues = queues.Engine,
+            Exchanges = host.Parts.Require<ExchangePart>().Services,
             OffsetsTopic = services.OffsetsTopic,
             ShareStateTopic = queues.StateTopic,
-            RequireRegistry = () => host.Parts.Require<NodeSchemas>().Built,
-            RequireQueueService = host.Parts.Require<NodeAmqp>().Require,
+            RequireRegistry = () => host.Parts.Require<SchemaRegistryPart>().Built,
+            RequireQueueService = host.Parts.Require<AmqpPart>().Require,
             Failpoints = node.Probe.Backup,
             Repositories = host.Own(new RepositoryCache(host.OpenStore, node.Runtime.Time, host.Stopping)),
             Memory = memory,
-            StatePools = [host.Budgets.Groups, host.Parts.Require<NodeAmqp>().Budgets.AmqpObjects],
+            StatePools = [host.Budgets.Groups, host.Parts.Require<AmqpPart>().Budgets.AmqpObjects],
             Stopping = host.Stopping,
         };
     }
@@ -61,7 +61,7 @@ internal sealed class BackupModule : INodeModule
 /// Hosts a broker's backup and restore service. The service is built on first use, and runs no loop until backups are enabled. Thread-safe.
 /// Shutdown cancels transfers without waiting for them, because they cannot append to closed partitions.
 /// </summary>
-internal sealed class NodeBackup(PartEnvironment node, Lazy<BackupService> backup, CancellationToken stopping) : INodePart
+internal sealed class BackupPart(PartEnvironment node, Lazy<BackupService> backup, CancellationToken stopping) : INodePart
 {
     private volatile bool _isStarted;
     private Task? _rounds;

@@ -19,7 +19,7 @@ internal sealed class ExchangeModule : INodeModule, IRecordRules
     public void Install(ModuleHost host)
     {
         var memory = host.Budgets.Add(new("exchanges", host.Budgets.HeapBytes / 8));
-        var exchanges = host.Parts.Add(new NodeExchanges(host, memory));
+        var exchanges = host.Parts.Add(new ExchangePart(host, memory));
         var services = host.Services;
         host.Node.RecordRules.Register(this);
         services.ForwardingBacklog.Register(exchanges);
@@ -30,9 +30,9 @@ internal sealed class ExchangeModule : INodeModule, IRecordRules
 }
 
 /// <summary>The exchanges of a node, wired to its metadata and to the leaders of their targets.</summary>
-internal sealed class NodeExchanges : INodePart, IForwardingBacklog
+internal sealed class ExchangePart : INodePart, IForwardingBacklog
 {
-    public NodeExchanges(ModuleHost host, MemoryBudget memory)
+    public ExchangePart(ModuleHost host, MemoryBudget memory)
     {
         var (node, shared, router) = (host.Node, host.Services, host.OpenRouter("exchanges"));
         Producer = new(shared.ProduceOver(router), shared.Owners, shared.Transactions.ProducerIds, node.Replication, node.Runtime);

@@ -37,7 +37,7 @@ internal sealed class SchemaRegistryModule : INodeModule
         var memory = host.Budgets.Add(new("schemas", host.Budgets.HeapBytes / 8), hasPriority: true);
         var isEnabled = IsEnabled(host.Node.Config);
         Lazy<RegistryService> registry = isEnabled ? new(Build(host, memory)) : new(() => Build(host, memory));
-        var schemas = host.Parts.Add(new NodeSchemas(host.Node, registry, isEnabled));
+        var schemas = host.Parts.Add(new SchemaRegistryPart(host.Node, registry, isEnabled));
         schemas.Register(host.Services.BrokerCalls);
         host.Services.SchemaGuard.Register(schemas);
     }
@@ -76,7 +76,7 @@ internal sealed class SchemaRegistryModule : INodeModule
 /// Hosts a node's schema registry. It is built only if it is enabled, or if a topic requires schemas, which an external registry may write.
 /// Thread-safe.
 /// </summary>
-internal sealed class NodeSchemas(PartEnvironment node, Lazy<RegistryService> registry, bool isEnabled) : INodePart, ISchemaGuard
+internal sealed class SchemaRegistryPart(PartEnvironment node, Lazy<RegistryService> registry, bool isEnabled) : INodePart, ISchemaGuard
 {
     public RegistryService Built => registry.Value;
 

@@ -23,7 +23,7 @@ internal sealed class ShareGroupModule : INodeModule
     public void Install(ModuleHost host)
     {
         var memory = host.Budgets.Add(new("queues", host.Budgets.HeapBytes / 6));
-        var queues = host.Parts.Add(new NodeQueues(host, memory)).Parts;
+        var queues = host.Parts.Add(new ShareGroupPart(host, memory)).Engine;
         host.Services.ShareProgress.Register(queues);
         host.Services.BrokerCalls.Add(RpcCalls.LoadQueues, request => ForEachQueue(request, queues.Load));
         host.Services.BrokerCalls.Add(RpcCalls.VerifyQueues, request => ForEachQueue(request, queues.Verify));
@@ -37,14 +37,14 @@ internal sealed class ShareGroupModule : INodeModule
 }
 
 /// <summary>Hosts a node's share coordinator, and the share partitions of the partitions that the node leads.</summary>
-internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart
+internal sealed class ShareGroupPart : CoordinatorContext, IShareContext, INodePart
 {
     private readonly PartEnvironment _node;
     private readonly ILogger _logger;
     private readonly CoordinatorLeadership _leadership;
     private readonly QueueStarter _starter;
 
-    public NodeQueues(ModuleHost host, MemoryBudget memory)
+    public ShareGroupPart(ModuleHost host, MemoryBudget memory)
         : base(SystemTopic.ShareState, host.Node.Self, host.Node.Replication, host.Node.Runtime)
     {
         var (node, runtime, shared) = (host.Node, host.Node.Runtime, host.Services);
@@ -74,7 +74,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart
         );
         var queues = new SharePartitionTable(node.Partitions, services);
         services.Metrics = node.Metrics?.Observe(queues, node.Config.MetricsGroupsMax);
-        Parts = new(services, coordinator, queues);
+        Engine = new(services, coordinator, queues);
         Sessions = new(shared.Records, queues, shared.Metadata, node.Live);
         StateTopic = shared.TopicOf(SystemTopic.ShareState, _logger.LogShareTopicMissing);
         _starter = new(coordinator, queues, services);
@@ -82,7 +82,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart
         _leadership = new CoordinatorLeadership(coordinator, this, node.Partitions, node.Probe.CoordinatorLog, runtime.Time);
     }
 
-    public Queueing Parts { get; }
+    public Queueing Engine { get; }
 
     public ShareSessions Sessions { get; }
 
@@ -93,7 +93,7 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
     {
         _leadership.Apply(image, touched);
-        if (touched.Count > 0 && Parts.Coordinator.PartitionCount > 0)
+        if (touched.Count > 0 && Engine.Coordinator.PartitionCount > 0)
             _starter.Wake();
     }
 
@@ -101,13 +101,13 @@ internal sealed class NodeQueues : CoordinatorContext, IShareContext, INodePart
 
     public void OnLogRecovered() => _leadership.Refresh();
 
-    public Task DrainAsync() => Parts.Services.Producer.Shippers.DrainAsync();
+    public Task DrainAsync() => Engine.Services.Producer.Shippers.DrainAsync();
 
     public Task AbortWaitsAsync()
     {
-        Parts.Partitions.Stop();
+        Engine.Partitions.Stop();
         _starter.Stop();
-        return Parts.Coordinator.StopAsync();
+        return Engine.Coordinator.StopAsync();
     }
 
     public void DeleteBelow(int partition, long offset)

@@ -29,7 +29,7 @@ internal sealed class TieringModule : INodeModule
     /// </summary>
     public static string? DescribeProblem(PartEnvironment node, NodeParts parts)
     {
-        if (parts.Find<NodeTiering>() is { } tiering)
+        if (parts.Find<TieringPart>() is { } tiering)
             return tiering.Problem;
         var (image, hosted) = (node.Replication.Image, node.Partitions.All.Select(replica => replica.TopicPartition.Topic));
         return hosted.FirstOrDefault(name => TopicConfigs.IsTiered(image.ConfigsOf(ConfigResource.Topic(name)))) is { } topic
@@ -47,7 +47,7 @@ internal sealed class TieringModule : INodeModule
         var downloads = host.Budgets.Add(new("downloads from the bucket", Math.Min(DownloadBytesMax, host.Budgets.HeapBytes / 8)));
         host.Services.BrokerCalls.Add(RpcCalls.UploadEarly, request =>
         {
-            host.Parts.Find<NodeTiering>()?.UploadEarly(request);
+            host.Parts.Find<TieringPart>()?.UploadEarly(request);
             return new();
         });
         if (settings.Bucket is not { } bucket)
@@ -58,13 +58,13 @@ internal sealed class TieringModule : INodeModule
         }
 
         new TieredLogs(node.Runtime, settings, node.Config).Mark();
-        host.Parts.Add(new NodeTiering(host, bucket, downloads));
+        host.Parts.Add(new TieringPart(host, bucket, downloads));
         log.LogBucketInUse(bucket);
     }
 }
 
 /// <summary>Hosts tiered storage on a node, and owns its object store.</summary>
-internal sealed class NodeTiering : INodePart, IDisposable
+internal sealed class TieringPart : INodePart, IDisposable
 {
     private readonly PartEnvironment _node;
     private readonly IObjectStore _store;
@@ -78,7 +78,7 @@ internal sealed class NodeTiering : INodePart, IDisposable
 
     /// <summary>Creates the node's tiered storage component.</summary>
     /// <param name="downloads">The pool for downloads. When it is exhausted, readers of remote records take turns.</param>
-    public NodeTiering(ModuleHost host, BucketSettings settings, MemoryBudget downloads)
+    public TieringPart(ModuleHost host, BucketSettings settings, MemoryBudget downloads)
     {
         var (node, runtime, services) = (host.Node, host.Node.Runtime, host.Services);
         (_node, _store) = (node, host.OpenStore(new(settings.S3, settings.Directory, settings.KeyPrefix)));

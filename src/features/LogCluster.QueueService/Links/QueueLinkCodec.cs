@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Links;
 /// Encodes the link messages of the queue service. Reports, appends, staged messages and direct replies own the leases of their pooled
 /// bodies. Sending transfers those leases to the receiver, which must call <see cref="Release"/>.
 /// </summary>
-internal sealed class LinkBodies(BodyPool pool) : ILinkCodec
+internal sealed class QueueLinkCodec(BodyPool pool) : ILinkCodec
 {
     /// <summary>Releases the bodies of a link message, if it has any.</summary>
     public static void Release(IMessage? message)
@@ -25,14 +25,14 @@ internal sealed class LinkBodies(BodyPool pool) : ILinkCodec
 
     public (sbyte Kind, ReadOnlyMemory<byte> Bytes) Encode(IMessage message)
     {
-        var packed = message is LinkOperation operation ? SharedLayouts.Pack(operation) : message;
+        var packed = message is V011Operation operation ? V011WireFormat.Pack(operation) : message;
         using var writer = new WireWriter();
         VersionPrefix.Write(writer, packed, version: 0);
         Release(message);
         return (MessageKinds.KindOf(packed), pool.Copy(writer.WrittenSpan));
     }
 
-    public IMessage? Decode(sbyte kind, ReadOnlyMemory<byte> bytes) => SharedLayouts.Unpack(DecodeCopy(kind, bytes));
+    public IMessage? Decode(sbyte kind, ReadOnlyMemory<byte> bytes) => V011WireFormat.Unpack(DecodeCopy(kind, bytes));
 
     private IMessage? DecodeCopy(sbyte kind, ReadOnlyMemory<byte> bytes)
     {

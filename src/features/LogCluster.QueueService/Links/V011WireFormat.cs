@@ -8,9 +8,9 @@ namespace LogCluster.QueueService.Links;
 /// Converts operations to and from the wire layouts of release 0.11.0, in which several operations share a message kind. Do not add
 /// operations here: a new operation gets its own schema, and its own entry in <see cref="MessageKinds"/>.
 /// </summary>
-internal static class SharedLayouts
+internal static class V011WireFormat
 {
-    public static IMessage Pack(LinkOperation operation) =>
+    public static IMessage Pack(V011Operation operation) =>
         operation switch
         {
             InitializeProducer(var id) => Pack(CoordinatorStep.Initialize, id, producer: default, partitions: []),

@@ -8,7 +8,7 @@ using LogCluster.Rules;
 namespace LogCluster.Broker;
 
 /// <summary>Extension methods through which the HTTP servers and the test cluster call a running broker's features. Thread-safe.</summary>
-public static class FeatureCalls
+public static class BrokerNodeExtensions
 {
     /// <summary>The listener kind of RabbitMQ and JMS clients.</summary>
     public static ListenerKind AmqpListener => AmqpModule.Listener;
@@ -16,18 +16,18 @@ public static class FeatureCalls
     /// <summary>Returns the AMQP listeners and their bound addresses; empty until startup completes.</summary>
     public static IReadOnlyList<(string Name, PeerAddress Address)> AmqpAddresses(this BrokerNode node) => node.AddressesOf(AmqpListener);
 
-    /// <inheritdoc cref="NodeAmqp.Outage"/>
-    public static string? AmqpOutage(this BrokerNode node) => node.Part<NodeAmqp>().Outage;
+    /// <inheritdoc cref="AmqpPart.Outage"/>
+    public static string? AmqpOutage(this BrokerNode node) => node.Part<AmqpPart>().Outage;
 
     /// <summary>Serves a call of RabbitMQ's management API.</summary>
     public static Task<ManagementResponse> ManageAmqpAsync(this BrokerNode node, ManagementRequest request) =>
-        node.Part<NodeAmqp>().ManageAsync(request with { Listeners = node.AmqpAddresses() });
+        node.Part<AmqpPart>().ManageAsync(request with { Listeners = node.AmqpAddresses() });
 
-    /// <inheritdoc cref="NodeAmqp.CompletePasswordAsync"/>
+    /// <inheritdoc cref="AmqpPart.CompletePasswordAsync"/>
     public static Task CompletePasswordAsync(this BrokerNode node, Caller caller, string password) =>
-        node.Part<NodeAmqp>().CompletePasswordAsync(caller, password);
+        node.Part<AmqpPart>().CompletePasswordAsync(caller, password);
 
     /// <summary>Serves a call of the schema registry.</summary>
     public static Task<RegistryReply> CallRegistryAsync(this BrokerNode node, Caller caller, RegistryCall call) =>
-        node.Part<NodeSchemas>().ServeAsync(caller, call, isForwarded: false);
+        node.Part<SchemaRegistryPart>().ServeAsync(caller, call, isForwarded: false);
 }

@@ -3,7 +3,7 @@ using LogCluster.Protocol;
 namespace LogCluster.Comparison.Scenarios;
 
 /// <summary>UpdateFeatures: only calls that fail, because a change would make the brokers incomparable.</summary>
-internal static class FeatureCalls
+internal static class BrokerNodeExtensions
 {
     public static void Add(CallList calls)
     {

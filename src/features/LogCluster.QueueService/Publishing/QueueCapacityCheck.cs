@@ -17,7 +17,7 @@ namespace LogCluster.QueueService.Publishing;
 /// </list>
 /// Waiting messages count against no length limit, and never block forwarded messages. A retry cycle therefore cannot deadlock.
 /// </summary>
-internal sealed class RoomSurvey(TopologyCache topology, NodeLinks links, AmqpContext node)
+internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
     /// <summary>The number of queues along a chain of dead-letter targets that one survey visits.</summary>
     private const int ChainLengthMax = 64;

@@ -5,14 +5,14 @@ using LogCluster.Protocol;
 
 namespace LogCluster.QueueService.Links;
 
-/// <summary>A link message that is encoded in one of the <see cref="SharedLayouts"/>, instead of a schema of its own.</summary>
-internal abstract record LinkOperation : IMessage
+/// <summary>A link message that is encoded in one of the <see cref="V011WireFormat"/>, instead of a schema of its own.</summary>
+internal abstract record V011Operation : IMessage
 {
-    public void Write(WireWriter writer, short version) => SharedLayouts.Pack(this).Write(writer, version);
+    public void Write(WireWriter writer, short version) => V011WireFormat.Pack(this).Write(writer, version);
 }
 
 /// <summary>A request to the transaction coordinator. The response is a <see cref="TransactionResponse"/>.</summary>
-internal abstract record CoordinatorOperation(string TransactionalId) : LinkOperation;
+internal abstract record CoordinatorOperation(string TransactionalId) : V011Operation;
 
 /// <summary>Fences the producer and aborts its open transaction. It succeeds only once all participants have the outcome.</summary>
 internal sealed record InitializeProducer(string TransactionalId) : CoordinatorOperation(TransactionalId);
@@ -25,7 +25,7 @@ internal sealed record BeginTransaction(string TransactionalId, (long Id, short 
 internal sealed record CommitTransaction(string TransactionalId, (long Id, short Epoch) Producer) : CoordinatorOperation(TransactionalId);
 
 /// <summary>A request to the leader of one partition of a queue.</summary>
-internal abstract record LeaderOperation(Uuid Queue, int Partition) : LinkOperation;
+internal abstract record LeaderOperation(Uuid Queue, int Partition) : V011Operation;
 
 /// <summary>Requests the <see cref="QueueCounts"/>.</summary>
 internal sealed record CountMessages(Uuid Queue, int Partition) : LeaderOperation(Queue, Partition);
@@ -80,7 +80,7 @@ internal sealed record AbortPrepared(Uuid Queue, int Partition, (long Id, short 
     : ParticipantOperation(Queue, Partition, Producer);
 
 /// <summary>A request to the coordinator of a queue's share group. The response is a <see cref="ChangeResult"/>.</summary>
-internal abstract record GroupOperation(string GroupId) : LinkOperation;
+internal abstract record GroupOperation(string GroupId) : V011Operation;
 
 /// <summary>Fails if the group has state for an existing topic.</summary>
 internal sealed record CheckGroupUnused(string GroupId) : GroupOperation(GroupId);
@@ -92,7 +92,7 @@ internal sealed record CreateQueueGroup(string GroupId, Uuid TopicId) : GroupOpe
 internal sealed record DeleteQueueGroup(string GroupId) : GroupOperation(GroupId);
 
 /// <summary>A request to every live broker. The response is a <see cref="SurveyResult"/>.</summary>
-internal abstract record SurveyOperation : LinkOperation;
+internal abstract record SurveyOperation : V011Operation;
 
 /// <summary>Requests the statistics of these queues, which does not count as using them.</summary>
 internal sealed record DescribeLeaders(List<Uuid> Queues) : SurveyOperation;
