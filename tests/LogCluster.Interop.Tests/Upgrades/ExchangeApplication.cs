@@ -102,13 +102,13 @@ internal sealed class ExchangeApplication : IAsyncDisposable
     {
         _isOver = true;
         await _producing;
-        // Each partition delivers in the order of due times, so nothing follows its last message.
+        // Each partition delivers in the order of due times, so only messages that pass through another partition follow its last one.
         var lastDelayMs = (int)Math.Max(0, _owed.Values.Max() - NowMs) + 1;
         var lastIds = Enumerable.Range(0, Partitions).Select(partition => $"last-{partition}").ToList();
         await Task.WhenAll(lastIds.Select((id, partition) => ScheduleAsync(id, lastDelayMs, partition)));
         foreach (var target in new[] { NearTarget, FarTarget })
         {
-            var arrivals = await Task.Run(() => Read(target, lastIds));
+            var arrivals = await Task.Run(() => Read(target));
             Assert.Empty(_owed.Keys.Where(id => !arrivals.Contains(id)).Select(id => $"{id} is not in {target}").Take(10));
             Assert.Empty(arrivals.Where(times => times.Count() > 1).Select(times => $"{times.Key} is twice in {target}").Take(10));
             Assert.Empty(arrivals.Where(times => !_owed.ContainsKey(times.Key)).Select(times => $"{times.Key} was rolled back").Take(10));
@@ -125,12 +125,12 @@ internal sealed class ExchangeApplication : IAsyncDisposable
         _producer.Dispose();
     }
 
-    /// <summary>The times at which each id has arrived in a target, up to the last messages.</summary>
-    private ILookup<string, long> Read(string target, List<string> lastIds)
+    /// <summary>The times at which each id has arrived in a target, until no owed message is missing.</summary>
+    private ILookup<string, long> Read(string target)
     {
         using var consumer = StockClient.Consumer(_bootstrap, target);
         var arrivals = new List<(string Id, long AtMs)>();
-        var awaited = lastIds.ToHashSet();
+        var awaited = _owed.Keys.ToHashSet();
         while (awaited.Count > 0 && consumer.Consume(Wait.LongTimeout)?.Message is { } message)
         {
             var id = Encoding.UTF8.GetString(message.Key);
