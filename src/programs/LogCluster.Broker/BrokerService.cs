@@ -71,7 +71,8 @@ internal sealed class BrokerService : IDisposable
             runtime.Logging.Of(LogArea.Node)
         );
         _isolation = new(_self, services.Gate, config.BrokerSessionTimeout, replicas.Replication, runtime);
-        _clock = new(_self, quorum, replicas.Replication, runtime);
+        _clock = new(_self, quorum, replicas.Replication, new(runtime.Disk, replicas.Partitions.Directories.Metadata.Path), runtime);
+        _clock.Load();
         runtime.Clock.IsAlone = _clock.IsAlone;
         var stranded = new StrandedClients(identity.Self, runtime.Time, runtime.Logging.Of(LogArea.Network));
         var table = new ApiTable(apis.ForBroker(), services.Authorizer, metrics?.Requests)

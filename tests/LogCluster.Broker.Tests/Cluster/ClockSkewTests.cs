@@ -45,13 +45,7 @@ public sealed class ClockSkewTests
                 using var admin = cluster.OpenAdmin(1);
                 var (_, problems) = await NodeChecks.ClocksAsync(admin.Cluster);
                 Assert.Equal(!isExpired, problems.Contains(new Finding.ClockUntrusted(new(1), "its clock is 720 h ahead of other nodes")));
-                // Two nodes that have both just started cannot tell which clock is wrong.
-                Assert.Equal(
-                    isExpired ? 0
-                        : restarts && nodeCount == 2 ? 2
-                        : 1,
-                    problems.Count
-                );
+Assert.Equal(isExpired ? 0 : 1, problems.Count);
             });
     }
 
@@ -152,6 +146,61 @@ public sealed class ClockSkewTests
                 Assert.NotNull(await channel.GetAsync("jobs", noAck: true));
             }
         });
+    }
+
+    [Theory]
+    [InlineData(10, true)]
+    [InlineData(30 * 24 * 60, false)]
+    public void Without_a_peer_only_a_short_restart_confirms_the_clock(int downtimeMinutes, bool isTrusted)
+    {
+        using var trial = new Trial([1, 2], []);
+        trial.Cluster.World.RunFor(TimeSpan.FromSeconds(3));
+        var stoppedMs = trial.NowMs;
+        trial.Cluster.Stop(2);
+        trial.Cluster.Stop(1);
+        trial.Machine.ClockSkew = TimeSpan.FromMinutes(downtimeMinutes);
+
+        trial.Cluster.Start(1);
+
+        var clock = trial.Cluster.Node(1).Replicas!.Environment.Runtime.Clock;
+        Assert.Equal(isTrusted, clock.IsTrusted);
+        Assert.InRange(clock.TtlMs - (isTrusted ? trial.NowMs : stoppedMs), -60_000, 60_000);
+        // Kafka and 0.11.0 peers report no time.
+        clock.ConfirmAssumed();
+        Assert.Equal(isTrusted, clock.IsTrusted);
+    }
+
+    [Fact]
+    public void A_clock_step_expires_no_transactional_id()
+    {
+        using var trial = new Trial([1, 2], [("transaction.remove.expired.transaction.cleanup.interval.ms", "500")]);
+        trial.Cluster.Run(1, async connection =>
+        {
+            var id = await connection.FindTransactionsAsync("id");
+            using var coordinator = await trial.Cluster.ConnectAsync(id);
+            await coordinator.InitAsync("id");
+            trial.Cluster.Machine(id).ClockSkew = Month;
+            await trial.WaitAsync(3);
+            Assert.Equal("Empty", await coordinator.StateAsync("id"));
+        });
+    }
+
+    [Fact]
+    public void Deliveries_of_an_exchange_with_a_slow_clock_do_not_expire_early()
+    {
+        using var trial = new Trial([2], []);
+        trial.Cluster.Run(1, async connection =>
+        {
+            var exchange = Requests.CreateTopic("x", partitions: -1, ("exchange.type", "fanout"), ("exchange.bindings", Trial.Topic));
+            (exchange.Topics[0].ReplicationFactor, exchange.Topics[0].Assignments) = (-1, [new() { BrokerIds = [1] }]);
+            await connection.CallAsync(exchange, Requests.CreateTopicsVersion);
+            await trial.WaitAsync(3);
+            trial.Machine.ClockSkew = -Month;
+            await connection.ProduceAsync("x", Batches.Of("a"));
+            await trial.WaitAsync(6);
+        });
+        var target = trial.Cluster.Node(2).Replicas!.Partitions.Find(Trial.Topic, 0)!.Log;
+        Assert.Equal((0, 1), (target.LogStartOffset, target.LogEndOffset));
     }
 
     private static async Task CreateOffsetsTopicAsync(Trial trial, TestConnection connection)

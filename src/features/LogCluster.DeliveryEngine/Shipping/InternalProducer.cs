@@ -56,7 +56,7 @@ public sealed class InternalProducer(
             BaseSequence = batch.Sequence,
             Codec = batch.Records[0].Codec,
         };
-        var wallClockMs = runtime.WallClockMs;
+        var wallClockMs = runtime.TimestampMs;
         foreach (var record in batch.Records)
             builder.Append(record.TimestampMs ?? wallClockMs, record.Key, record.Value, record.Headers);
         return builder;

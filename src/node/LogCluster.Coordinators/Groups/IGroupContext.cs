@@ -19,12 +19,6 @@ public interface IGroupContext : ICoordinatorContext
     /// </summary>
     MemoryBudget? Memory => null;
 
-    /// <summary>Whether offsets may expire by this wall clock time; false while the clocks of other nodes disagree.</summary>
-    bool TrustsClock(long wallClockMs) => true;
-
-    /// <summary>Returns the timestamp for offsets committed at this time. A slow clock must not make them expire early.</summary>
-    long TimestampOf(long wallClockMs) => wallClockMs;
-
     /// <summary>Called when a request is rejected for lack of group memory.</summary>
     void OnMemoryShort(string groupId) { }
 

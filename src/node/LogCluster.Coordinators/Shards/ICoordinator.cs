@@ -47,4 +47,10 @@ public interface ICoordinatorContext
 
     /// <summary>Called when a tenant limit rejects a new resource.</summary>
     void OnLimitReached(TenantLimit limit) { }
+
+    /// <summary>Whether stored state may expire by this wall clock time; false while the clocks of other nodes disagree.</summary>
+    bool TrustsClock(long wallClockMs) => true;
+
+    /// <summary>Returns the timestamp for state written at this time. A slow clock must not make it expire early.</summary>
+    long TimestampOf(long wallClockMs) => wallClockMs;
 }

@@ -281,7 +281,8 @@ internal sealed class TransactionStateMachine(
 
     private Decision<NoReply> RemoveExpired()
     {
-        var (expired, hasMore) = SelectForTurn(entry => IsIdle(entry.Transaction, WallClockMs, settings.IdExpirationMs));
+        var isTrusted = context.TrustsClock(WallClockMs);
+        var (expired, hasMore) = SelectForTurn(entry => isTrusted && IsIdle(entry.Transaction, WallClockMs, settings.IdExpirationMs));
         Timers.Schedule(hasMore ? 1 : settings.ExpiryCheckIntervalMs, RemoveExpired);
         return new Decision<NoReply>(expired.ConvertAll(entry => TransactionRecords.Tombstone(entry.Transaction.Id)), default);
     }

@@ -15,7 +15,7 @@ namespace LogCluster.Node.Coordination;
 /// Compares this broker's wall clock with other nodes for the <see cref="ClusterClock"/>: periodically, and whenever the clock is not
 /// trusted. It queries a few brokers, and the active controller if they are too few to break a tie. Started and disposed once; thread-safe.
 /// </summary>
-public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, NodeReplication replication, NodeRuntime runtime) : IDisposable
+public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, NodeReplication replication, TrustedTimeFile file, NodeRuntime runtime) : IDisposable
 {
     /// <summary>
     /// The maximum number of brokers to query. Five clocks outvote two wrong ones, and the cost does not grow with the cluster.
@@ -69,17 +69,26 @@ public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, Nod
     /// <summary>Serves <see cref="RpcCalls.DescribeClock"/>.</summary>
     public ClockReport Describe() => new() { WallClockMs = runtime.WallClockMs, Problem = Problem };
 
+    /// <summary>Checks the wall clock against the time of the previous process. Call it once, before the broker registers.</summary>
+    public void Load()
+    {
+        if (file.Read() is { } lastTrustedMs)
+            Clock.ResumeFrom(lastTrustedMs);
+    }
+
     /// <summary>Runs the clock comparison loop until the monitor is disposed.</summary>
     public async Task RunAsync()
     {
-        var (comparedMs, trustedMs) = (MonotonicMs, MonotonicMs);
+        var (comparedMs, trustedMs) = (MonotonicMs - ComparisonIntervalMs, MonotonicMs);
         do
         {
             List<long> offsets = [];
-            if (!Clock.IsTrusted || MonotonicMs - comparedMs >= ComparisonIntervalMs)
+            if (!Clock.IsTrusted || (MonotonicMs - comparedMs >= ComparisonIntervalMs && !IsAlone()))
             {
                 offsets = await CompareAsync();
                 comparedMs = MonotonicMs;
+                if (Clock.RetentionMs is > 0 and var wallClockMs)
+                    file.Write(wallClockMs);
             }
 
             if (Clock.IsTrusted)

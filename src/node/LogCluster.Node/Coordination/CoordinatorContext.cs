@@ -27,6 +27,10 @@ public abstract class CoordinatorContext(SystemTopic topic, NodeId self, NodeRep
     public void OnFailure(int partition, Exception reason) =>
         runtime.Failures.Report(FailureDomain.Coordinator, new TopicPartition(topic.Name, partition).ToString(), reason);
 
+    public bool TrustsClock(long wallClockMs) => runtime.Clock.Trusts(wallClockMs);
+
+    public long TimestampOf(long wallClockMs) => runtime.Clock.TimestampOf(wallClockMs);
+
     public TenantLimit? LimitFor(string name, string key) => Image.Quotas.LimitFor(name, key);
 
     public void OnLimitReached(TenantLimit limit) => runtime.Limits.Report(limit);

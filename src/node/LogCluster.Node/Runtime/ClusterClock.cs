@@ -7,8 +7,8 @@ namespace LogCluster.Node.Runtime;
 /// Credentials, sessions and transactions must always expire, and do not use this class. Thread-safe.
 /// <para>
 /// The cluster's time is kept as an offset from the monotonic clock, so every read detects a step of the wall clock. The offset is
-/// <em>assumed</em> at startup, and <em>confirmed</em> once most of the compared nodes share it. The wall clock is trusted while it matches
-/// a confirmed offset, or while the node is alone.
+/// <em>assumed</em> at startup, and <em>confirmed</em> once most of the compared nodes share it, or after a short restart. The wall clock
+/// is trusted while it matches a confirmed offset, or while the node is alone.
 /// </para>
 /// </summary>
 public sealed class ClusterClock(TimeProvider time)
@@ -17,6 +17,9 @@ public sealed class ClusterClock(TimeProvider time)
     /// The maximum skew at which two clocks agree. It is small relative to retention periods, and tolerates machines without NTP.
     /// </summary>
     private const long SkewMsMax = 300_000;
+
+    /// <summary>The longest apparent downtime after which a restarted node trusts its clock without another node's confirmation.</summary>
+    private const long DowntimeMsMax = TimeSpan.MillisecondsPerHour;
 
     private volatile Estimate _estimate = new(time.WallClockMs() - time.MonotonicMs(), IsConfirmed: false);
 
@@ -75,7 +78,20 @@ public sealed class ClusterClock(TimeProvider time)
             _estimate = new(offsets.Min(), IsConfirmed: false);
     }
 
-    /// <summary>Confirms the assumed offset, because the other nodes cannot report their time. Later steps are still detected.</summary>
+    /// <summary>
+    /// Continues from the last time that the previous process trusted. A wall clock that follows it closely is confirmed. Otherwise the
+    /// node assumes that no time has passed, because it cannot distinguish a long outage from a wrong clock.
+    /// </summary>
+    internal void ResumeFrom(long lastTrustedMs)
+    {
+        Invariant.Check(!_estimate.IsConfirmed);
+        var isPlausible = time.WallClockMs() - lastTrustedMs is >= -SkewMsMax and <= DowntimeMsMax;
+        _estimate = new((isPlausible ? time.WallClockMs() : lastTrustedMs) - time.MonotonicMs(), IsConfirmed: isPlausible);
+    }
+
+    /// <summary>
+    /// Confirms the assumed offset, because the other nodes cannot report their time. A clock that differs stays untrusted.
+    /// </summary>
     internal void ConfirmAssumed() => _estimate = _estimate with { IsConfirmed = true };
 
     private static bool Agree(long offsetMs, long otherMs) => Math.Abs(offsetMs - otherMs) <= SkewMsMax;

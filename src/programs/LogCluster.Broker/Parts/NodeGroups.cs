@@ -38,10 +38,6 @@ internal sealed class NodeGroups : CoordinatorContext, IGroupContext, INodePart
 
     public MemoryBudget Memory => _node.Runtime.Budgets.Groups;
 
-    public bool TrustsClock(long wallClockMs) => _node.Runtime.Clock.Trusts(wallClockMs);
-
-    public long TimestampOf(long wallClockMs) => _node.Runtime.Clock.TimestampOf(wallClockMs);
-
     public void OnMemoryShort(string groupId) => _node.Runtime.Limits.ReportGroupMemory(groupId);
 
     public void Apply(MetadataImage image, IReadOnlyCollection<Uuid> touched)
