@@ -106,6 +106,45 @@ public sealed class RefetchTests : IDisposable
     }
 
     [Fact]
+    public void A_copy_of_a_compacted_log_is_refetched_after_an_unclean_election()
+    {
+        Start();
+        _cluster.Overrides = _ => [("log.initial.task.delay.ms", "3600000"), ("log.cleaner.backoff.ms", "3600000")];
+        _cluster.Stop(3);
+        Write("changed", "old");
+        WriteNewKeys(1);
+        _cluster.Stop(4);
+        Write("changed", "new");
+        WriteNewKeys(20);
+        _cluster.Start(3);
+        ExpectToRejoin(3);
+        _cluster.Stop(3);
+        _cluster.Stop(2);
+        _cluster.Start(4);
+        _cluster.Run(1, connection => connection.CallAsync(new ElectLeadersRequest { ElectionType = 1, TopicPartitions = null }, 2));
+
+        _cluster.Start(3);
+
+        ExpectToRejoin(3);
+        Assert.Contains("changed=old", ServedState.Of(LogOf(3)));
+    }
+
+    [Fact]
+    public void A_refetch_requires_space_only_for_the_new_log()
+    {
+        Start();
+        Write("deleted", new string('x', 900_000));
+        MissTombstone();
+        var disk = _cluster.Machine(4).Disk;
+        var usedBytes = disk.GetTotalBytes("/data") - disk.GetFreeBytes("/data");
+        disk.Faults.CapacityBytes = (usedBytes + 600_000) * 8 / 7;
+
+        _cluster.Start(4);
+
+        ExpectToRejoin(4);
+    }
+
+    [Fact]
     public void A_refetch_waits_for_disk_space()
     {
         Start();

@@ -200,7 +200,7 @@ public sealed class FollowerAppends
             && Leadership.Epoch.Value - Log.LeaderEpochs.EpochAt(Math.Max(offset, Log.LogStartOffset)).Value > LeaderEpoch.RecoveryLeap / 2;
         if (isSaved)
             TruncatedRecords.Save(Log, offset);
-        if (_removals.UndoesCompaction(offset))
+        if (_removals.UndoesCompaction(offset, _partition.HighWatermark.Current))
             RequireRefetch(offset);
         Log.TruncateTo(offset, _context.WallClockMs);
         var lost = _core.OnTruncated(Log.LogEndOffset);

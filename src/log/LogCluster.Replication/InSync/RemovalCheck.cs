@@ -49,10 +49,12 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     /// Returns whether a truncation removes records whose older versions compaction may already have deleted. The leader still serves those
     /// older records. Only an unclean election truncates that far.
     /// </summary>
-    public bool UndoesCompaction(long truncationOffset) =>
-        !log.Config.IsTiered
-        && truncationOffset > log.LogStartOffset
-        && truncationOffset < Math.Min(log.LogEndOffset, Math.Max(log.CompactedOffset ?? 0, log.Marks.Current.EndOffset));
+    public bool UndoesCompaction(long truncationOffset, long highWatermark)
+    {
+        // The log may be a copy of a compacted log, whose source could compact any committed offset without changing its mark.
+        var compactedEnd = Math.Max(log.Config.Compacts ? highWatermark : 0, Math.Max(log.CompactedOffset ?? 0, log.Marks.Current.EndOffset));
+        return !log.Config.IsTiered && truncationOffset > log.LogStartOffset && truncationOffset < Math.Min(log.LogEndOffset, compactedEnd);
+    }
 
     private bool TryAdmitByMark(CompactionMark leaderMark)
     {

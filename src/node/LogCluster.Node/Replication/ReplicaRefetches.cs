@@ -44,6 +44,7 @@ internal sealed partial class ReplicaRefetches(NodeId self, TimeProvider time, I
             catch (IOException e)
             {
                 refetch.NotBeforeMs = time.MonotonicMs() + RetryMs;
+                refetch.RequiredBytes = refetch.Fetching?.Replacement.Log.SizeBytes * 5 / 4 ?? refetch.RequiredBytes;
                 LogRefetchPostponed(refetch.Partition.TopicPartition, e.Message);
                 Discard(refetch, partitions);
             }
@@ -104,11 +105,11 @@ internal sealed partial class ReplicaRefetches(NodeId self, TimeProvider time, I
         )
             return;
         var (directory, settings) = (partitions.Directories.Of(partition.Log), SettingsFor(partition));
-        if (directory.LacksHeadroom(refetch.ExpectedBytes))
+        if (directory.LacksHeadroom(refetch.RequiredBytes))
             throw LacksSpace(directory);
         // The running refetches will release the space of their old logs.
         var reservedBytes = All().Where(other => other.Fetching?.Directory == directory).Sum(other => other.ExpectedBytes);
-        if (directory.LacksHeadroom(reservedBytes + refetch.ExpectedBytes))
+        if (reservedBytes > 0 && directory.LacksHeadroom(reservedBytes + refetch.ExpectedBytes))
             return;
         var log = directory.Replacements.Create(partition.TopicPartition, partition.TopicId, settings.Log, time.WallClockMs());
         refetch.Fetching = (partition.Following.BeginRefetch(log, settings, leadership), directory);
@@ -163,6 +164,12 @@ internal sealed partial class ReplicaRefetches(NodeId self, TimeProvider time, I
 
         /// <summary>Estimates the size of the replacement from that of the old log.</summary>
         public long ExpectedBytes { get; } = partition.Log.SizeBytes;
+
+        /// <summary>
+        /// The free space that the next attempt requires: a quarter more than the last failed attempt used. The first attempt requires
+        /// none, because the leader's log may be far smaller than the old log.
+        /// </summary>
+        public long RequiredBytes { get; set; }
 
         /// <summary>The replacement being fetched and its directory; null in the Waiting state.</summary>
         public (Partition Replacement, LogDirectory Directory)? Fetching { get; set; }
