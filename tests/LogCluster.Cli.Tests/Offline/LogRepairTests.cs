@@ -1,5 +1,7 @@
 using System.Buffers.Binary;
+using LogCluster.Cli.Offline;
 using LogCluster.Cli.Tests.Support;
+using LogCluster.Storage.Producers;
 
 namespace LogCluster.Cli.Tests.Offline;
 
@@ -124,6 +126,22 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     }
 
     [Fact]
+    public void Each_inferred_commit_follows_its_own_transaction()
+    {
+        using var partition = new TemporaryDirectory();
+        File.WriteAllBytes(Path.Combine(partition.Path, $"{5:D20}.snapshot"), ProducerSnapshot.Encode([]));
+        var lost = new LostMarkers(partition.Path);
+        lost.OnTransactionalBatch(producerId: 7, offset: 0);
+        lost.OnGap(1, 2);
+        lost.OnTransactionalBatch(producerId: 8, offset: 2);
+        lost.OnGap(3, 4);
+
+        lost.Finish();
+
+        Assert.Equal(new SortedDictionary<long, long> { [1] = 7, [3] = 8 }, lost.Commits);
+    }
+
+    [Fact]
     public async Task A_marker_that_is_lost_with_its_index_requires_consent()
     {
         using var copy = new TemporaryDirectory();
@@ -131,7 +149,7 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
         var partition = Path.Combine(copy.Path, "txn-0");
         var (name, position) = TransactionsOf(partition).Markers[0];
         DestroyMarker(Path.Combine(partition, name), position);
-        await File.WriteAllTextAsync(Path.Combine(partition, Path.ChangeExtension(name, ".txnindex")), "garbage");
+        File.Delete(Path.Combine(partition, Path.ChangeExtension(name, ".txnindex")));
 
         (await new Logctl().RunAsync($"log repair {partition} --execute")).Failed(1, "1 fault left");
         Assert.Empty(Directory.GetFiles(partition, "*.damaged"));

@@ -100,7 +100,7 @@ internal sealed class DirectoryRepair(string directory, bool executes, bool acce
         {
             var problem = $"the outcome of a transaction of producer {string.Join(", ", surveyed.Lost.Unknown)} may be lost";
             var step = acceptsUnknownOutcomes
-                ? $"accepted: {problem}, and it ends as the producer's next transaction does"
+                ? $"accepted: {problem}, so it may end with the wrong outcome"
                 : $"not repaired: {problem}. Use another replica or a backup, or add --accept-unknown-outcomes";
             _steps.Add(new(path, null, 0, step) { IsLeft = !acceptsUnknownOutcomes });
             if (!acceptsUnknownOutcomes)

@@ -20,9 +20,15 @@ internal sealed class LostMarkers(string directory)
     private readonly TransactionIndexChecksums _checksums = new(PosixDisk.Instance, directory, exists: true);
 
     /// <summary>The gaps since the start of each open transaction, by producer id.</summary>
-    private readonly SortedDictionary<long, List<(long From, long Until)>> _open = [];
+    private readonly SortedDictionary<long, List<Gap>> _open = [];
 
-    /// <summary>The first offsets of the current segment's aborted transactions, by marker offset; null if its index is lost.</summary>
+    /// <summary>The offset of each open transaction's latest intact batch, by producer id.</summary>
+    private readonly Dictionary<long, long> _lastOffsets = [];
+
+    /// <summary>
+    /// The first offsets of the current segment's aborted transactions, by marker offset; null without an intact index. A missing index
+    /// proves nothing, because it may have been deleted.
+    /// </summary>
     private Dictionary<long, long>? _aborts;
 
     /// <summary>The producer id of each commit marker to write, by offset.</summary>
@@ -33,21 +39,24 @@ internal sealed class LostMarkers(string directory)
 
     public void OnSegment(DataFile segment)
     {
-        var hasIndex = File.Exists(Path.ChangeExtension(segment.FilePath, SegmentFile.TransactionIndex));
-        var entries = hasIndex ? IndexEntries.TransactionsOf(segment.FilePath) : [];
+        var entries = IndexEntries.TransactionsOf(segment.FilePath);
         _aborts =
             entries is not null && _checksums.MatchesOrIsUnknown(segment.BaseOffset, entries)
                 ? entries.DistinctBy(entry => entry.LastOffset).ToDictionary(entry => entry.LastOffset, entry => entry.FirstOffset)
                 : null;
     }
 
-    public void OnTransactionalBatch(long producerId) => _open.TryAdd(producerId, []);
+    public void OnTransactionalBatch(long producerId, long offset)
+    {
+        _open.TryAdd(producerId, []);
+        _lastOffsets[producerId] = offset;
+    }
 
     public void OnGap(long from, long until)
     {
         Invariant.Check(from < until);
-        foreach (var gaps in _open.Values)
-            gaps.Add((from, until));
+        foreach (var (producerId, gaps) in _open)
+            gaps.Add(new(from, until, _lastOffsets[producerId]));
         if (_aborts is null)
             Unknown.UnionWith(_open.Keys);
     }
@@ -81,17 +90,23 @@ internal sealed class LostMarkers(string directory)
         }
     }
 
-    /// <summary>Places a commit marker in the last gap before the producer's next transaction, if there is such a gap.</summary>
-    private void CommitBefore(long producerId, List<(long From, long Until)> gaps, long nextFirstOffset)
+    /// <summary>Places a commit marker at the first free offset between a transaction's last batch and its producer's next one.</summary>
+    private void CommitBefore(long producerId, List<Gap> gaps, long nextFirstOffset)
     {
-        if (gaps[0].From >= nextFirstOffset || Unknown.Contains(producerId))
-            return;
-        var (offset, until) = gaps.FindLast(gap => gap.From < nextFirstOffset);
-        while (Commits.ContainsKey(offset))
-            offset++;
-        if (offset < until)
-            Commits.Add(offset, producerId);
-        else
+        var earlier = gaps.FindAll(gap => gap.From < nextFirstOffset);
+        foreach (var gap in earlier.Where(gap => gap.LastBatchOffset == earlier[^1].LastBatchOffset))
+        {
+            for (var offset = gap.From; offset < gap.Until; offset++)
+            {
+                if (Commits.TryAdd(offset, producerId))
+                    return;
+            }
+        }
+
+        if (earlier.Count > 0)
             Unknown.Add(producerId);
     }
+
+    /// <summary>A range of lost offsets, and the offset of one producer's last intact batch before it.</summary>
+    private sealed record Gap(long From, long Until, long LastBatchOffset);
 }

@@ -114,7 +114,7 @@ internal sealed class RepairedSegment
             if (MarkerOf(reader.View) is { } end)
                 _log.Lost.OnMarker(batch.ProducerId, offset, end.IsCommit);
             else if (batch.IsTransactional && !batch.IsControl)
-                _log.Lost.OnTransactionalBatch(batch.ProducerId);
+                _log.Lost.OnTransactionalBatch(batch.ProducerId, offset);
             (_timestampMs, _nextOffset, position) = (batch.MaxTimestampMs, offset + batch.LastOffsetDelta + 1, reader.NextPosition);
         }
 
