@@ -45,7 +45,7 @@ public sealed class ClockSkewTests
                 using var admin = cluster.OpenAdmin(1);
                 var (_, problems) = await NodeChecks.ClocksAsync(admin.Cluster);
                 Assert.Equal(!isExpired, problems.Contains(new Finding.ClockUntrusted(new(1), "its clock is 720 h ahead of other nodes")));
-Assert.Equal(isExpired ? 0 : 1, problems.Count);
+                Assert.Equal(isExpired ? 0 : 1, problems.Count);
             });
     }
 

@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
-using LogCluster.Cli.Offline;
 using LogCluster.Cli.Tests.Support;
-using LogCluster.Storage.Producers;
+using LogCluster.Records;
 
 namespace LogCluster.Cli.Tests.Offline;
 
@@ -126,19 +125,38 @@ public sealed class LogRepairTests(GoldenDirectories golden) : IClassFixture<Gol
     }
 
     [Fact]
-    public void Each_inferred_commit_follows_its_own_transaction()
+    public async Task Each_inferred_commit_follows_its_own_transaction()
     {
-        using var partition = new TemporaryDirectory();
-        File.WriteAllBytes(Path.Combine(partition.Path, $"{5:D20}.snapshot"), ProducerSnapshot.Encode([]));
-        var lost = new LostMarkers(partition.Path);
-        lost.OnTransactionalBatch(producerId: 7, offset: 0);
-        lost.OnGap(1, 2);
-        lost.OnTransactionalBatch(producerId: 8, offset: 2);
-        lost.OnGap(3, 4);
+        using var copy = new TemporaryDirectory();
+        CopyTo(golden.DataOf("killed/damaged", 1), copy.Path);
+        var partition = Directory.CreateDirectory(Path.Combine(copy.Path, "two-0")).FullName;
+        File.Copy(Path.Combine(copy.Path, "txn-0", "partition.metadata"), Path.Combine(partition, "partition.metadata"));
+        var segment = Path.Combine(partition, $"{0:D20}.log");
+        for (var producerId = 0; producerId < 3; producerId++)
+        {
+            using var data = new RecordBatchBuilder
+            {
+                BaseOffset = 2 * producerId,
+                ProducerId = producerId,
+                ProducerEpoch = 0,
+                BaseSequence = 0,
+                IsTransactional = true,
+            };
+            using var marker = new RecordBatchBuilder { BaseOffset = (2 * producerId) + 1 };
+            data.Append(0, "key"u8.ToArray(), "value"u8.ToArray(), []);
+            new EndTransactionMarker(true, CoordinatorEpoch: 0).AppendTo(marker, producerId, 0, 0);
+            await File.AppendAllBytesAsync(segment, data.Build());
+            await File.AppendAllBytesAsync(segment, marker.Build());
+        }
 
-        lost.Finish();
+        var noProducers = Convert.FromHexString("000148674BC700000000");
+        await File.WriteAllBytesAsync(Path.Combine(partition, $"{6:D20}.snapshot"), noProducers);
+        var (markers, outcomes) = TransactionsOf(partition);
+        markers[..2].ForEach(marker => DestroyMarker(segment, marker.Position));
 
-        Assert.Equal(new SortedDictionary<long, long> { [1] = 7, [3] = 8 }, lost.Commits);
+        (await new Logctl().RunAsync($"log repair {partition} --execute --accept-unknown-outcomes")).Succeeded();
+
+        Assert.Equal(outcomes, TransactionsOf(partition).Outcomes);
     }
 
     [Fact]

@@ -52,7 +52,10 @@ internal sealed class RemovalCheck(PartitionLog log, ReplicationContext context)
     public bool UndoesCompaction(long truncationOffset, long highWatermark)
     {
         // The log may be a copy of a compacted log, whose source could compact any committed offset without changing its mark.
-        var compactedEnd = Math.Max(log.Config.Compacts ? highWatermark : 0, Math.Max(log.CompactedOffset ?? 0, log.Marks.Current.EndOffset));
+        var compactedEnd = Math.Max(
+            log.Config.Compacts ? highWatermark : 0,
+            Math.Max(log.CompactedOffset ?? 0, log.Marks.Current.EndOffset)
+        );
         return !log.Config.IsTiered && truncationOffset > log.LogStartOffset && truncationOffset < Math.Min(log.LogEndOffset, compactedEnd);
     }
 

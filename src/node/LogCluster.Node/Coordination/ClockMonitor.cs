@@ -15,7 +15,13 @@ namespace LogCluster.Node.Coordination;
 /// Compares this broker's wall clock with other nodes for the <see cref="ClusterClock"/>: periodically, and whenever the clock is not
 /// trusted. It queries a few brokers, and the active controller if they are too few to break a tie. Started and disposed once; thread-safe.
 /// </summary>
-public sealed partial class ClockMonitor(NodeId self, MetadataQuorum quorum, NodeReplication replication, TrustedTimeFile file, NodeRuntime runtime) : IDisposable
+public sealed partial class ClockMonitor(
+    NodeId self,
+    MetadataQuorum quorum,
+    NodeReplication replication,
+    TrustedTimeFile file,
+    NodeRuntime runtime
+) : IDisposable
 {
     /// <summary>
     /// The maximum number of brokers to query. Five clocks outvote two wrong ones, and the cost does not grow with the cluster.
