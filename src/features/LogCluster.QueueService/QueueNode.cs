@@ -174,6 +174,13 @@ public sealed class QueueNode
         await _leaders.DrainAsync();
     }
 
+    /// <summary>Delivers the dead letters that wait in temporary queues. Call it before the shippers are drained.</summary>
+    public Task PrepareDrainAsync()
+    {
+        _frontend.Writers.Rooms.IsStopping = true;
+        return _frontend.Remover.FlushTemporaryAsync();
+    }
+
     public Task StopAsync()
     {
         _node.IsStopped = true;
@@ -252,6 +259,7 @@ public sealed class QueueNode
             queue.Record.Node == _node.Self.Value
             && !queue.Record.Connection.IsZero
             && _frontend.Connections.Find(queue.Record.Connection) is null
+            && !_frontend.Remover.IsDeferred(queue)
         );
         await orphans.Select(queue => _frontend.Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id })).InOrderAsync();
         return await _topologyLeader.TidyAsync() && orphans.Count == 0;

@@ -1,5 +1,7 @@
 using LogCluster.Broker.Tests.Amqp10;
 using LogCluster.Protocol.Amqp;
+using LogCluster.QueueService.Leaders;
+using LogCluster.QueueService.Publishing;
 using LogCluster.Simulation.Amqp;
 
 namespace LogCluster.Broker.Tests.Amqp;
@@ -11,6 +13,7 @@ public sealed class OperatorLimitTests : RabbitUserFixture
     private const int Limit = 5;
 
     private static readonly string[] Bodies = [.. Enumerable.Range(10, 40).Select(n => $"{n}")];
+    private static readonly Table Delayed = new() { ["headers"] = new Table { ["x-delay"] = 2_000 } };
 
     public OperatorLimitTests()
     {
@@ -97,12 +100,11 @@ public sealed class OperatorLimitTests : RabbitUserFixture
     public void A_delayed_exchange_waits_and_rejects_publishers() =>
         Run(async shop =>
         {
-            Table delayed = new() { ["headers"] = new Table { ["x-delay"] = 2_000 } };
             await shop.DeclareExchangeAsync("later", "x-delayed-message", new() { ["x-delayed-type"] = "fanout" });
             await shop.BindAsync(await shop.DeclareAsync("capped"), "later");
-            await Task.WhenAll(Bodies.Select(body => shop.PublishAsync("later", "", body, delayed)));
+            await Task.WhenAll(Bodies.Select(body => shop.PublishAsync("later", "", body, Delayed)));
             await WaitAsync(5);
-            Assert.False(await shop.PublishAsync("later", "", "no", delayed));
+            Assert.False(await shop.PublishAsync("later", "", "no", Delayed));
             Assert.Equal(Bodies, (await DrainSlowlyAsync(shop)).Order(StringComparer.Ordinal));
         });
 
@@ -119,6 +121,115 @@ public sealed class OperatorLimitTests : RabbitUserFixture
             Assert.Equal(20, (await DrainSlowlyAsync(shop)).Count);
             Assert.Equal(1, await shop.CountAsync("other"));
         });
+
+    [Fact]
+    public void A_delayed_exchange_accepts_messages_for_other_queues_and_is_flushed_before_its_deletion() =>
+        Run(async shop =>
+        {
+            await DeclareRetryExchangeAsync(shop, isDelayed: true);
+            await shop.BindAsync(await shop.DeclareAsync("other"), "retry", "other");
+            await Task.WhenAll(Bodies.Select(body => shop.PublishAsync("retry", "", body, Delayed)));
+            await WaitAsync(5);
+            Assert.False(await shop.PublishAsync("retry", "", "no", Delayed));
+            Assert.True(await shop.PublishAsync("retry", "other", "ok", Delayed));
+            await WaitAsync(5);
+            await shop.CallAsync("exchange.delete", "retry");
+            Assert.Equal((Bodies.Length, 1), (await shop.CountAsync("capped"), await shop.CountAsync("other")));
+        });
+
+    [Fact]
+    public void Purging_and_deleting_a_source_lose_no_dead_letters()
+    {
+        Run(shop => BlockSourceAsync(shop, Bodies));
+        Expect(204, "admin", "DELETE queues/bank/source/contents");
+        Expect(400, "admin", "DELETE queues/bank/source?if-empty=true");
+        Run(shop => Assert.ThrowsAnyAsync<Exception>(() => shop.CallAsync("queue.delete", "source", false, true)));
+        Run(async shop => Assert.Equal(Limit, await shop.CountAsync("capped")));
+        Expect(204, "admin", "DELETE queues/bank/source");
+        Run(async shop => Assert.Equal(Bodies, await shop.DrainAsync("capped")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_exclusive_source_is_flushed_when_its_connection_closes(bool byShutdown)
+    {
+        Run(async shop =>
+        {
+            await BlockSourceAsync(shop, Bodies, isExclusive: true);
+            if (!byShutdown)
+                await shop.Client.CloseAsync();
+        });
+        if (byShutdown)
+            Node.Restart(true);
+        Node.Wait(5);
+        Run(async shop => Assert.Equal(Bodies, await shop.DrainAsync("capped")));
+        Expect(404, "admin", "GET queues/bank/source");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_source_remains_while_its_dead_letters_exceed_the_flush_reserve(bool isExclusive)
+    {
+        string[] many = [.. Enumerable.Range(0, 1_200).Select(n => $"{n}")];
+        Run(async shop =>
+        {
+            await BlockSourceAsync(shop, many, isExclusive);
+            var error = await Assert.ThrowsAnyAsync<Exception>(() => shop.CallAsync("queue.delete", "source"));
+            Assert.Contains("operator policy", error.Message, StringComparison.Ordinal);
+            await shop.Client.CloseAsync();
+        });
+        Run(shop => shop.DeclareAsync("starts-maintenance"));
+        Node.Wait(10);
+        Run(async shop => Assert.Equal(Limit + QueueCapacityCheck.FlushReserve.Messages, await shop.CountAsync("capped")));
+        Expect(204, "admin", "DELETE operator-policies/bank/cap");
+        Node.Wait(5);
+        Run(async shop => Assert.Equal(many, await shop.DrainAsync("capped")));
+        Expect(isExclusive ? 404 : 204, "admin", "DELETE queues/bank/source");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_worker_can_republish_before_it_acknowledges_but_the_cycle_stays_bounded(bool isDelayed) =>
+        Run(async shop =>
+        {
+            var publisher = await OpenAsync("bank");
+            await DeclareRetryExchangeAsync(shop, isDelayed);
+            await Task.WhenAll(Bodies.Select(RetryAsync));
+            await WaitAsync(5);
+            var first = (await shop.GetAsync("capped"))!;
+            var confirms = await Task.WhenAll(Enumerable.Repeat("flood", 2 * RetryAllowance.Slack).Select(RetryAsync));
+            Assert.Equal(RetryAllowance.Slack + 1, confirms.Count(isAccepted => isAccepted));
+            shop.Ack(first);
+            for (var round = 0; round < 50; round++)
+            {
+                await WaitAsync(0.3);
+                var delivery = (await shop.GetAsync("capped"))!;
+                Assert.False(await publisher.PublishAsync("", "capped", "new"));
+                Assert.True(await RetryAsync(delivery["body"]));
+                Assert.False(await RetryAsync("extra"));
+                shop.Ack(delivery);
+            }
+
+            Task<bool> RetryAsync(string body) => publisher.PublishAsync("retry", "", body, Delayed);
+        });
+
+    /// <summary>Declares the exchange "retry", whose messages reach the queue "capped" after two seconds.</summary>
+    private static async Task DeclareRetryExchangeAsync(AmqpChannel shop, bool isDelayed)
+    {
+        await shop.DeclareAsync("capped");
+        await shop.DeclareExchangeAsync("retry", isDelayed ? "x-delayed-message" : "direct", new() { ["x-delayed-type"] = "direct" });
+        await shop.BindAsync(isDelayed ? "capped" : await shop.DeclareAsync("source", To("capped", ttlMs: 2_000)), "retry");
+    }
+
+    private async Task BlockSourceAsync(AmqpChannel shop, string[] bodies, bool isExclusive = false)
+    {
+        await shop.DeclareAsync("capped");
+        await shop.FillAsync(await shop.DeclareAsync("source", To("capped", ttlMs: 5_000), isExclusive), bodies);
+        await WaitAsync(10);
+    }
 
     private static Table To(string queue, int? ttlMs)
     {

@@ -59,14 +59,18 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
         (Consume, Subscription, "reader owner app"),
         (Peek, Subscription, "reader owner app"),
         (Park, Subscription, "owner app"),
+        (Purge, Subscription, "reader owner app"),
         (Publish, DeadLetters, ""),
         (Consume, DeadLetters, "reader owner app"),
         (Peek, DeadLetters, "reader owner app"),
         (Park, DeadLetters, "owner app"),
+        (Purge, DeadLetters, "reader owner app"),
+        (Delete, Subscription, "owner app"),
         (DeleteExchange, "amq.delay", ""),
     ];
 
     private AmqpChannel _admin = null!;
+    private Amqp10Client _subscriber = null!;
     private Amqp10Link _delays = null!;
 
     public static TheoryData<QueuePath> Paths => [.. Enum.GetValues<QueuePath>()];
@@ -108,6 +112,32 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
         }
 
         Assert.True(violations is [], string.Join('\n', violations));
+    }
+
+    [Theory]
+    [InlineData("^public", "^public", 1, 0)]
+    [InlineData("^sal", "^public", 0, 0)]
+    [InlineData("^sal", "^sal", 0, 1)]
+    public void A_policy_diverts_only_the_topics_that_its_owner_may_read(string whenSet, string later, long kept, long diverted)
+    {
+        const string Policy = """
+            {"pattern":"^amq.sub","definition":{"max-length":0,"dead-letter-exchange":"","dead-letter-routing-key":"parked"}}
+            """;
+        Expect(201, "admin", "PUT users/maker", """{"password":"secret","tags":"policymaker"}""");
+        Expect(201, "admin", "PUT permissions/bank/maker", All);
+        Permit(201, whenSet);
+        Expect(201, "maker", "PUT policies/bank/divert", Policy);
+        Permit(204, later);
+        Node.Broker.Run(async () =>
+        {
+            await CreateResourcesAsync();
+            await SendAsync(Subscription, "secret");
+            await Node.Broker.Delay(TimeSpan.FromSeconds(2));
+            Assert.Equal((kept, diverted), (await _admin.CountAsync(Subscription), await _admin.CountAsync("parked")));
+        });
+
+        void Permit(int status, string read) =>
+            Expect(status, "admin", "PUT topic-permissions/bank/maker", $$"""{"exchange":"amq.topic","write":"","read":"{{read}}"}""");
     }
 
     [Fact]
@@ -190,10 +220,15 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
     {
         _admin = await Node.Broker.OpenAmqpAsync(new("admin", "p", "bank"));
         await _admin.DeclareAsync("parked");
-        var client = await Node.Broker.OpenAmqp10Async(new("admin", "p", "bank"), "hr");
-        var subscriber = await client.AttachAsync(Amqp10Client.JmsSource("salaries", isDurable: true, capabilities: "topic"), name: "pay");
-        await subscriber.DetachAsync(closes: false);
-        _delays = await client.SenderAsync("reminders");
+        _subscriber = await Node.Broker.OpenAmqp10Async(new("admin", "p", "bank"), "hr");
+        await SubscribeAsync();
+        _delays = await _subscriber.SenderAsync("reminders");
+    }
+
+    private async Task SubscribeAsync()
+    {
+        var link = await _subscriber.AttachAsync(Amqp10Client.JmsSource("salaries", isDurable: true, capabilities: "topic"), name: "pay");
+        await link.DetachAsync(closes: false);
     }
 
     /// <summary>Leaves a queue with the acknowledged message "history" and the ready message "secret".</summary>
@@ -209,6 +244,8 @@ public sealed class QueueAccessTests() : RabbitUserFixture(Logins, ("amqp.keep.m
             return;
         }
 
+        if (operation == Delete && name == Subscription)
+            await SubscribeAsync();
         await SendAsync(name, "history");
         await _admin.DrainAsync(name);
         await SendAsync(name, "secret");

@@ -61,6 +61,7 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
             Priority = json.Number<int>("priority", 0),
             Definition = json.Table("definition").Bytes,
             Owner = call.Permissions.AsOwner(isUnderPermission: call.IsAdministrator || IsPolicymakerIn(host)),
+            TopicPermission = isOperator || call.IsAdministrator ? [] : [.. call.Permissions.TopicPermissionIn(host)?.Values ?? []],
             RestsOnTag =
                 call.Request.Caller != AmqpAccess.Installer && !call.Permissions.Allows(AclOperation.AlterConfigs, Resource.Cluster),
         };

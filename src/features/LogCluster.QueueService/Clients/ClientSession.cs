@@ -118,6 +118,10 @@ internal sealed class ClientSession
         OutboundLimiter.Close();
     }
 
+    /// <summary>Calls <see cref="QueueRemover.RequireFlushedAsync"/>, unless an administrator is deleting the virtual host.</summary>
+    public Task FlushBeforeDeletionAsync(AmqpQueue queue, Destination deleted) =>
+        Permissions.HasEveryPermission ? Task.CompletedTask : QueueFrontend.Remover.RequireFlushedAsync(queue, deleted);
+
     /// <summary>Deletes the session's exclusive queues after its connection has closed.</summary>
     public async Task DeleteExclusiveQueuesAsync()
     {
@@ -126,6 +130,8 @@ internal sealed class ClientSession
         {
             while (!Node.IsStopped && Topology.FindQueue(VirtualHost, name) is { } queue && queue.Record.Connection == Id)
             {
+                if (await QueueFrontend.Remover.TryDeferAsync(queue))
+                    break;
                 if (await Topology.TryChangeAsync(new TopologyRemoval { Id = queue.Id }) is null)
                     await Node.PauseAsync(RetryPauseMs);
             }

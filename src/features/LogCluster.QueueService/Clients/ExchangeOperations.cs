@@ -119,6 +119,8 @@ internal readonly struct ExchangeOperations(ClientSession session)
             );
         if (session.FindExchange(name, AclOperation.Delete) is not { } exchange)
             return;
+        if (session.Topology.DelayQueueOf(exchange) is { } delays)
+            await session.FlushBeforeDeletionAsync(delays, exchange);
         (await session.ChangeAsync(new TopologyRemoval { Id = exchange.Id, IfUnused = ifUnused })).ThrowIfRefused();
         session.Permissions.Audit($"deleted {exchange}");
     }

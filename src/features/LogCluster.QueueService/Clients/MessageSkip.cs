@@ -22,8 +22,7 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         var found = await CallLeaderAsync(queue, new ReadMessage(queue.Id, request.Partition, request.Offset));
         if (!found.IsPending)
             throw Gone(queue);
-        if (request.Target is not null)
-            session.Permissions.RequireReading(queue, new(found.Content), session.Topology);
+        session.Permissions.RequireReading(queue, new(found.Content), session.Topology);
         var route = new ForwardingRoute(queue, queue.Options, session.Topology, session.Node);
         var composed = route.Compose(new(found.Content), DeathReason.Rejected);
         var letter = composed.Unpooled();

@@ -27,6 +27,8 @@ internal sealed record QueueFrontend(AmqpContext Node, TopologyCache Topology, N
 
     public Committer Committer { get; } = new(Topology, Links, Node);
 
+    public QueueRemover Remover { get; } = new(Topology, Links, Node);
+
     public IsolationMonitor Isolation { get; } = new(Node, Topology);
 
     /// <summary>Routes the link messages for channels to their <see cref="Addresses"/>.</summary>

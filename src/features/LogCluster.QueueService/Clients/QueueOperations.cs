@@ -79,6 +79,7 @@ internal sealed class QueueOperations(ClientSession session)
     public async Task<long> PurgeAsync(string name)
     {
         var queue = session.Readable(name);
+        session.Permissions.RequireDiscarding(queue, session.Topology);
         await session.WaitForPublishesAsync(session.PublishesTo(queue));
         var counts = await CountAsync(queue, purges: true);
         session.Permissions.Audit($"purged {queue}");
@@ -93,14 +94,18 @@ internal sealed class QueueOperations(ClientSession session)
         session.Permissions.Require(Destination.Describe(Kind, name, session.VirtualHost), AclOperation.Delete, protection);
         if (queue is null)
             return 0;
+        session.Permissions.RequireDiscarding(queue, session.Topology);
         if (session.Unlocked(queue).Record.OwnsTopic && !Node.Config.DeleteTopicEnable)
             throw new AmqpException(ReplyCode.AccessRefused, $"{queue} is a topic, and delete.topic.enable is false");
         // A queue without a leader can still be deleted.
         var counts = ifEmpty || ifUnused ? await CountAsync(queue, purges: false) : await TryCountAsync(queue, purges: false) ?? new();
         if (ifEmpty && counts.Messages > 0)
             throw AmqpException.Precondition($"{queue} not empty");
+        if (ifEmpty && counts.HasDeadLetters)
+            throw AmqpException.Precondition($"{queue} not empty: its dead letters have not reached their target queues");
         if (ifUnused && counts.Consumers > 0)
             throw AmqpException.Precondition($"{queue} in use");
+        await session.FlushBeforeDeletionAsync(queue, queue);
         await session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
         session.ExclusiveQueues.Remove(name);
         session.Permissions.Audit($"deleted {queue}");
@@ -338,6 +343,13 @@ internal sealed class QueueOperations(ClientSession session)
                 )
             )
             .InOrderAsync();
-        return parts.Contains(null) ? null : new() { Messages = parts.Sum(part => part!.Messages), Consumers = parts[0]!.Consumers };
+        return parts.Contains(null)
+            ? null
+            : new()
+            {
+                Messages = parts.Sum(part => part!.Messages),
+                Consumers = parts[0]!.Consumers,
+                HasDeadLetters = parts.Exists(part => part!.HasDeadLetters),
+            };
     }
 }

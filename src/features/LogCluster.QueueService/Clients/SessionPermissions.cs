@@ -85,6 +85,21 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
     }
 
     /// <summary>
+    /// Throws unless the client may read the topic of a subscription that it purges or deletes. The creator can always unsubscribe.
+    /// </summary>
+    public void RequireDiscarding(AmqpQueue queue, TopologyCache topology)
+    {
+        if (!queue.StoresTopic || topology.FindExchange(queue.VirtualHost, Subscription.Exchange) is not { } topics)
+            return;
+        var source = AutoCreatedQueues.SubscriptionOf(queue.Name) is { } name ? topology.FindQueue(queue.VirtualHost, name) : queue;
+        if (queue.Creator != caller.Principal)
+            RequireKey(PermissionKind.Read, topics, source?.Subscription?.Topic ?? Subscription.AnyTopic);
+    }
+
+    /// <inheritdoc cref="AmqpAccess.TopicPermissionIn"/>
+    public CatalogEntry? TopicPermissionIn(string host) => _access.TopicPermissionIn(host);
+
+    /// <summary>
     /// Returns whether the client may list a queue or exchange. A management tag shows everything in the user's virtual hosts, as in
     /// RabbitMQ. Other users see the names that one of their patterns matches.
     /// </summary>

@@ -66,7 +66,7 @@ internal readonly struct SubscriptionOperations(ClientSession session)
         {
             await new QueueOperations(session).DeleteAsync(subscription.QueueName, ifUnused: true, ifEmpty: false);
         }
-        catch (AmqpException e) when (e.Code == ReplyCode.PreconditionFailed)
+        catch (AmqpException e) when (e is { Code: ReplyCode.PreconditionFailed, Condition: null })
         {
             throw InUse(subscription);
         }

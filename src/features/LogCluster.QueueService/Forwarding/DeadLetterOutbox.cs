@@ -76,7 +76,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     public bool IsStuck => !IsEmpty && Node.MonotonicMs - _progressMs >= StuckAfterMs;
 
     /// <summary>Whether the target is stuck and on disk, and so may be waiting for the space that these letters occupy.</summary>
-    public bool MayLackSpace => IsStuck && Target is { IsInMemory: false };
+    public bool MayLackSpace => IsStuck && !(WaitsForRoom && _room.IsFull) && Target is { IsInMemory: false };
 
     /// <summary>
     /// Whether the target has reached an operator's length limit since the outbox was last empty. The source then rejects publishers.
@@ -258,7 +258,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
         var mayWait = _room.IsFull && state.SentCount == 0;
         for (var pauseMs = 5; ; pauseMs = Math.Min(2 * pauseMs, RoomPauseMsMax))
         {
-            var room = await services.Writers.Rooms.ForForwardingAsync(state.Queue);
+            var room = await services.Writers.Rooms.ForForwardingAsync(state.Queue, WaitsForRoom, router.IsFlushing);
             _room = room ?? Room.None;
             WaitsForRoom = room != Room.Unlimited && (WaitsForRoom || (mayWait && room is { IsFull: true }));
             if (!mayWait || !_room.IsFull || IsClosed || Node.IsStopped || Node.Queues.Services.Producer.Shippers.IsDraining)

@@ -38,6 +38,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 {
     private const int RetryPauseMs = 200;
     private const int MetadataCheckMs = 1_000;
+    private const int FlushMs = 3_000;
 
     /// <summary>The longest that a client waits for the delivery of dead letters that it caused.</summary>
     private const int ArrivalMsMax = 2_000;
@@ -76,6 +77,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     private long _finishedCount;
     private long _topologyVersion;
     private long _routeAtMs = long.MinValue;
+    private long _flushEndMs = long.MinValue;
     private WaitReason? _waitReason;
 
     public TurnSteps Steps { get; } = new(services.Node.Time, wake);
@@ -83,6 +85,8 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
     public bool IsClosed => Steps.IsClosed || store.IsClosed;
 
     public bool IsEmpty => _letters.Count == 0;
+
+    public bool IsFlushing => Node.MonotonicMs < Volatile.Read(ref _flushEndMs);
 
     /// <summary>The user whose budget shares are charged for the letters.</summary>
     public Principal User { get; } = queue.MemoryUser;
@@ -169,6 +173,16 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             Finish(offset, hasDeadLetter: false);
         _window.Dead.HasChanges = true;
         return _finishedCount - finishedCount;
+    }
+
+    /// <summary>Lets the outboxes use the <see cref="QueueCapacityCheck.FlushReserve"/> for a short time.</summary>
+    public void Flush() => Volatile.Write(ref _flushEndMs, Node.MonotonicMs + FlushMs);
+
+    /// <summary>Adds the state of the letters that a deletion of the queue would discard.</summary>
+    public QueueCounts WithDeadLetters(QueueCounts counts)
+    {
+        (counts.HasDeadLetters, counts.WaitsForRoom) = (!IsEmpty, _outboxes.Values.Any(outbox => outbox.WaitsForRoom));
+        return counts;
     }
 
     /// <summary>Adds the target queues to the response for a <see cref="QueueCapacityCheck"/>.</summary>

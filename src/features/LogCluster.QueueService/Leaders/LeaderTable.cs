@@ -52,6 +52,7 @@ internal sealed class LeaderTable(
         Handle<QueueUpdate>(update => (update.Queue, update.Partition), (leader, message) => leader.UpdateAsync(message));
         Handle<QueueHandover>(former => (former.Queue, former.Partition), (leader, former, call) => leader.ApplyHandover(former, call));
         Handle<QueueAppend>(append => (append.Queue, 0), (leader, append, call) => leader.Append(append, call));
+        Handle<QueueFlush>(flush => (flush.Queue, flush.Partition), (leader, _, call) => leader.Flush(call));
         Handle<QueueRoom>(room => (room.Queue, 0), RespondAfterDispatch);
         Handle<CountMessages>(PartitionOf, RespondAfterDispatch);
         Handle<PurgeMessages>(PartitionOf, RespondAfterDispatch);

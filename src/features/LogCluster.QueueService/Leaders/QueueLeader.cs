@@ -59,6 +59,7 @@ internal sealed class QueueLeader
 
     /// <summary>The requests for basic.get, counts and room that have no response yet.</summary>
     private readonly List<Incoming> _pendingRequests = [];
+    private RetryAllowance? _allowance;
     private volatile bool _isStopped;
     private bool _isStoring;
 
@@ -292,6 +293,12 @@ internal sealed class QueueLeader
         QueueLinkCodec.Release(append);
     }
 
+    public void Flush(Incoming call)
+    {
+        _router.Flush();
+        _links.Respond(call, new QueueCounts());
+    }
+
     public void ApplyHandover(QueueHandover former, Incoming call)
     {
         _store.ApplyHandover(new(former.StateEpoch, former.FirstSerial, former.LastSerial, former.Marks));
@@ -421,7 +428,7 @@ internal sealed class QueueLeader
                 };
                 var isDone = request.Body is CountMessages || (uncertainCount == 0 && await PurgeAsync(counts));
                 // A client that has seen messages leave this queue finds their dead letters, and may delete it.
-                _router.AfterArrival(() => _links.Respond(request, isDone ? counts : null));
+                _router.AfterArrival(() => _links.Respond(request, isDone ? _router.WithDeadLetters(counts) : null));
                 return true;
             case ReadMessage read:
                 var found = Read(read.Offset);
@@ -442,17 +449,22 @@ internal sealed class QueueLeader
                 _consumers.SendLargeReports(_links);
                 return outcome == GetOutcome.Answered;
             default:
-                var room = _store.Drive(window =>
-                {
-                    _consumers.Reserve(window);
-                    return window.Room;
-                });
-                _links.Respond(
-                    request,
-                    room is var (count, bytes) ? _router.WithTargets(new() { Messages = count, BodyBytes = bytes }) : null
-                );
+                _links.Respond(request, MeasureRoom((QueueRoom)request.Body));
                 return true;
         }
+    }
+
+    /// <summary>Returns null while the length of the queue is unknown.</summary>
+    private QueueRoom? MeasureRoom(QueueRoom request)
+    {
+        var (room, unackedCount) = _store.Drive(window =>
+        {
+            _consumers.Reserve(window);
+            return (window.Room, window.Consumers.UnackedCount);
+        });
+        var response = new QueueRoom { Messages = room?.Count ?? 0, BodyBytes = room?.Bytes ?? 0 };
+        (_allowance ??= new()).Update(request, response, unackedCount, Meter.AckCount, _node.MonotonicMs);
+        return room is null ? null : _router.WithTargets(response);
     }
 
     private bool IsSkippable(long offset) =>

@@ -26,6 +26,8 @@ internal sealed class QueueMeter
         _newer = (monotonicMs, new long[_totals.Length]);
     }
 
+    public long AckCount => _totals[(int)QueueEvent.Ack];
+
     public void Add(QueueEvent kind, int count) => _totals[(int)kind] += count;
 
     public void Sample(long monotonicMs)

@@ -36,6 +36,7 @@ internal static class MessageKinds
         Kind<ParticipantCall>(),
         Kind<TransactionResponse>(),
         Kind<DelayInquiry>(),
+        Kind<QueueFlush>(),
     ];
 
     public static (sbyte Kind, byte[] Bytes) Encode(IMessage message)

@@ -46,7 +46,8 @@ public abstract class LinkEndpoint
         await FinishAsync(isOrderly);
         foreach (var queue in _temporary)
         {
-            await Session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
+            if (!await Session.QueueFrontend.Remover.TryDeferAsync(queue))
+                await Session.ChangeAsync(new TopologyRemoval { Id = queue.Id });
             Session.ExclusiveQueues.Remove(queue.Name);
         }
     }

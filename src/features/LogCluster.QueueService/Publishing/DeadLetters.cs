@@ -58,17 +58,18 @@ internal static class DeadLetters
         [.. HistoryOf(message).TakeWhile(entry => TextOf(entry, "reason") != Rejected).Select(entry => TextOf(entry, "queue"))];
 
     /// <summary>Returns the topics under which a message in a subscription, or a dead letter of one, has reached a subscription.</summary>
-    public static List<string> TopicsOf(AmqpMessage message)
-    {
-        List<string> topics = message.Exchange.Length > 0 ? [Encoding.UTF8.GetString(message.RoutingKey)] : [];
-        foreach (var entry in HistoryOf(message))
-        {
-            if (Subscription.OwnsName(TextOf(entry, "queue") ?? "") && TextOf(entry, "exchange") is not "")
-                topics.Add(entry.Find("routing-keys")?.Items?.Select(key => key.Text).FirstOrDefault() ?? "");
-        }
+    public static List<string> TopicsOf(AmqpMessage message) =>
+        message.Exchange.Length > 0 ? [Encoding.UTF8.GetString(message.RoutingKey), .. FormerTopicsOf(message)] : FormerTopicsOf(message);
 
-        return topics;
-    }
+    /// <summary>Returns the topics under which a dead letter had reached the subscriptions in its history.</summary>
+    /// <param name="source">A further subscription queue, which may have a generated name.</param>
+    public static List<string> FormerTopicsOf(AmqpMessage letter, string? source = null) =>
+        [
+            .. from entry in HistoryOf(letter)
+            let queue = TextOf(entry, "queue") ?? ""
+            where (queue == source || Subscription.OwnsName(queue)) && TextOf(entry, "exchange") is not ""
+            select entry.Find("routing-keys")?.Items?.Select(key => key.Text).FirstOrDefault() ?? "",
+        ];
 
     private static List<FieldTable> HistoryOf(AmqpMessage message) =>
         message.IsDeadLetter && message.Properties.FindHeader(HistoryHeader)?.Items is { } items

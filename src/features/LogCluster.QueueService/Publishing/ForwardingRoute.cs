@@ -2,6 +2,7 @@ using LogCluster.Core;
 using LogCluster.Core.Security;
 using LogCluster.DeliveryEngine.Queues;
 using LogCluster.DeliveryEngine.Routing;
+using LogCluster.Metadata.Images;
 using LogCluster.Node.Authorization;
 using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Messages;
@@ -73,7 +74,7 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
     private (List<AmqpQueue> Targets, string? Denial) Find(AmqpMessage message, List<string> keys, RoutingWork work)
     {
         var (targets, entries) = (new List<AmqpQueue>(), EntriesOf(keys));
-        if (FindDenial(entries) is { } denial)
+        if ((FindDenial(entries) ?? FindTopicDenial(message)) is { } denial)
             return (targets, denial);
         if (entries is [] && options.OwnDeadLetterQueue is { } own)
             return (targets, $"the queue '{own}' is missing, and a permission or limit prevents its automatic creation");
@@ -116,6 +117,20 @@ internal readonly struct ForwardingRoute(AmqpQueue queue, QueueOptions options, 
         foreach (var entry in entries)
             denial ??= access.FindDenial(AclOperation.Write, ProtectionOf(entry));
         return denial is null ? null : $"{owner.Caller.Principal} {denial}";
+    }
+
+    /// <summary>Checks that the user whose policy diverts a message from a subscription may read its topic.</summary>
+    private string? FindTopicDenial(AmqpMessage letter)
+    {
+        if (!queue.StoresTopic || options.OwnDeadLetterQueue is not null || SenderOf(options.PolicyOwner) is not { } owner)
+            return null;
+        var access = new AmqpAccess(node.Authorizer, owner.Caller, owner.Request);
+        return
+            !access.HasTag(AmqpAccess.Administrator)
+            && access.TopicPermissionIn(queue.VirtualHost) is { } permission
+            && DeadLetters.FormerTopicsOf(letter, queue.Name).Find(key => !permission.Permits(PermissionKind.Read, key)) is { } topic
+            ? $"{owner.Caller.Principal} has no read topic permission for '{Excerpt.Of(topic)}'"
+            : null;
     }
 
     private Protection ProtectionOf(Destination entry) =>

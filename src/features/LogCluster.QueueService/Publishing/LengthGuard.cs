@@ -18,14 +18,19 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, A
     {
         while (!node.IsStopped && QueueCapacityCheck.MayReject(queue, topology) && topology.OptionsOf(queue.Id) is { } options)
         {
-            if (await writers.Rooms.ForPublishersAsync(queue) is not { } room)
+            if (await writers.Rooms.ForPublishersAsync(queue) is not var (room, backpressure))
             {
                 await node.PauseAsync(RetryPauseMs);
                 continue;
             }
 
-            var isAdmitted = Shorten(batch, queue, room);
-            if (!isAdmitted && !room.IsBlocked && options is { Overflow: Overflow.RejectAndDeadLetter, DeadLetterExchange: not null })
+            var isAdmitted = await ShortenAsync(batch, queue, room, backpressure);
+            await backpressure.ChargeAsync();
+            if (
+                !isAdmitted
+                && options is { Overflow: Overflow.RejectAndDeadLetter, DeadLetterExchange: not null }
+                && await backpressure.FindFullTargetsAsync() is []
+            )
                 await DeadLetterAsync(batch, new(queue, options, topology, node));
             return isAdmitted;
         }
@@ -33,26 +38,29 @@ internal sealed class LengthGuard(WriterTable writers, TopologyCache topology, A
         return true;
     }
 
-    private bool Shorten(List<Publication> batch, AmqpQueue queue, Room room)
+    private async ValueTask<bool> ShortenAsync(List<Publication> batch, AmqpQueue queue, Room room, ForwardingBackpressure backpressure)
     {
         var (count, bytes) = (room.Messages, room.BodyBytes);
-        var isAdmitted = Fits(batch[0]);
-        var length = 0;
-        for (; length < batch.Count && Fits(batch[length]) == isAdmitted; length++)
+        var (isAdmitted, length) = (false, 0);
+        for (; length < batch.Count; length++)
         {
+            var (message, isFromOutbox) = (batch[length].Message, batch[length].IsFromOutbox);
+            var hasRoom = count > 0 && message.Body.Length <= bytes;
+            var full = isFromOutbox ? [] : await backpressure.FindFullTargetsAsync(message);
+            var fits = isFromOutbox
+                ? hasRoom || topology.OptionsOf(queue.Id)?.OperatorLimit is not null
+                : hasRoom && await backpressure.AllowsAsync(full, 1);
+            if (length > 0 && fits != isAdmitted)
+                break;
+            isAdmitted = fits;
+            if (isAdmitted)
+                backpressure.Use(full, 1);
             if (isAdmitted && node.Failpoints.CountsBatchAgainstLength)
-                (count, bytes) = (count - 1, bytes - batch[length].Message.Body.Length);
+                (count, bytes) = (count - 1, bytes - message.Body.Length);
         }
 
         batch.RemoveRange(length, batch.Count - length);
         return isAdmitted;
-
-        bool Fits(Publication publication) =>
-            publication.IsFromOutbox
-                ? topology.OptionsOf(queue.Id)?.OperatorLimit is not null || HasRoom(publication)
-                : HasRoom(publication) && !writers.Rooms.Blocks(room, queue, publication.Message);
-
-        bool HasRoom(Publication publication) => count > 0 && publication.Message.Body.Length <= bytes;
     }
 
     /// <summary>

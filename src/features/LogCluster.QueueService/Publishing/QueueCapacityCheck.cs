@@ -1,8 +1,6 @@
 using LogCluster.Core;
-using LogCluster.Core.Waiting;
 using LogCluster.Node.Links;
 using LogCluster.Protocol;
-using LogCluster.Protocol.Amqp;
 using LogCluster.QueueService.Runtime;
 using LogCluster.QueueService.Topologies;
 
@@ -13,14 +11,17 @@ namespace LogCluster.QueueService.Publishing;
 /// <list type="bullet">
 /// <item>A publisher is rejected at the length limit of a queue that rejects overflow.</item>
 /// <item>A forwarded message waits at its source while its target is at its <see cref="QueueOptions.OperatorLimit"/>.</item>
-/// <item>That source then rejects publishers, as does each queue that forwards to it.</item>
+/// <item>That source then rejects publishers, as does each queue that forwards to it; see <see cref="ForwardingBackpressure"/>.</item>
 /// </list>
 /// Waiting messages count against no length limit, and never block forwarded messages. A retry cycle therefore cannot deadlock.
 /// </summary>
 internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links, AmqpContext node)
 {
-    /// <summary>The number of queues along a chain of dead-letter targets that one survey visits.</summary>
-    private const int ChainLengthMax = 64;
+    /// <summary>The room above an operator's limit for the waiting messages of sources that are being deleted.</summary>
+    public static Room FlushReserve { get; } = new(1_000, 16 << 20);
+
+    /// <summary>Whether the node is shutting down. A flush then has no limit, because a temporary queue cannot remain.</summary>
+    public bool IsStopping { get; set; }
 
     /// <summary>Returns whether the writers of a queue must run a survey before each batch.</summary>
     public static bool MayReject(AmqpQueue queue, TopologyCache topology) =>
@@ -28,68 +29,37 @@ internal sealed class QueueCapacityCheck(TopologyCache topology, NodeLinks links
         && (options.RejectsOverflow || (options.Declaration.RoutesDeadLetters && topology.HasOperatorLimit(queue.VirtualHost)));
 
     /// <summary>Returns the room for publishers; null if the caller must retry.</summary>
-    public async Task<Room?> ForPublishersAsync(AmqpQueue queue)
+    public async Task<(Room Room, ForwardingBackpressure Backpressure)?> ForPublishersAsync(AmqpQueue queue)
     {
-        if (await CallLeaderAsync(queue) is not { } reported)
+        if (await CallLeaderAsync(new() { Queue = queue.Id }) is not { } reported)
             return null;
-        var room = topology.OptionsOf(queue.Id) is { RejectsOverflow: true } ? new(reported.Messages, reported.BodyBytes) : Room.Unlimited;
-        // All queues of a virtual host share this delay queue, so it rejects only the messages for a full one.
-        if (queue.HasEnvelopes)
-            return room with { FullTargets = reported.FullTargets };
-        return room with { IsBlocked = topology.HasOperatorLimit(queue.VirtualHost) && await LeadsToFullQueueAsync(queue, reported) };
+        var room =
+            topology.OptionsOf(queue.Id) is not { RejectsOverflow: true } ? Room.Unlimited
+            : reported.IsReserved ? Room.None
+            : new(reported.Messages, reported.BodyBytes);
+        return (room, new(queue, reported, this, topology, node));
     }
 
     /// <summary>Returns the room for dead letters and due messages; null if the caller must retry.</summary>
-    public async ValueTask<Room?> ForForwardingAsync(Uuid target)
+    public async ValueTask<Room?> ForForwardingAsync(Uuid target, bool isWaiting, bool isFlushing)
     {
-        if (
-            topology.OptionsOf(target) is not { OperatorLimit: { } cap, Declaration.Length: { } own }
-            || topology.FindQueue(target) is not { } queue
-        )
+        if ((isFlushing && IsStopping) || topology.OptionsOf(target) is not { OperatorLimit: { } cap, Declaration.Length: { } own })
             return Room.Unlimited;
+        var reserve = isFlushing ? FlushReserve : Room.None;
         // The leader reports the room below the queue's own limit, which may be lower.
-        return await CallLeaderAsync(queue) is { } reported
+        return await CallLeaderAsync(new() { Queue = target, IsAwaited = isWaiting }) is { } reported
             ? new(
-                cap.CountMax - Math.Max(0, own.CountMax - reported.Messages),
-                cap.BytesMax - Math.Max(0, own.BytesMax - reported.BodyBytes)
+                RoomOf(cap.CountMax, reserve.Messages, used: own.CountMax - reported.Messages),
+                RoomOf(cap.BytesMax, reserve.BodyBytes, used: own.BytesMax - reported.BodyBytes)
             )
             : null;
+
+        static long RoomOf(long limit, long extra, long used) => Math.Min(limit, long.MaxValue - extra) + extra - Math.Max(0, used);
     }
 
-    /// <summary>Returns whether a queue rejects a published message because forwarded messages are waiting.</summary>
-    public bool Blocks(Room room, AmqpQueue queue, AmqpMessage message) =>
-        room.IsBlocked || (room.FullTargets.Count > 0 && IsForAny(room.FullTargets, queue, message));
-
-    private bool IsForAny(List<Uuid> targets, AmqpQueue delayQueue, AmqpMessage message) =>
-        DeliveryDelays
-            .Unwrap(message, delayQueue, name => topology.FindQueue(delayQueue.VirtualHost, name))
-            .Targets.Exists(target => targets.Contains(target.Id));
-
-    /// <summary>Searches the forwarding targets for waiting messages. A target without a leader blocks nothing.</summary>
-    private async Task<bool> LeadsToFullQueueAsync(AmqpQueue source, QueueRoom first)
-    {
-        HashSet<Uuid> visited = [source.Id];
-        for (var open = new Queue<QueueRoom>([first]); open.TryDequeue(out var reported); )
-        {
-            if (reported.FullTargets.Count > 0)
-                return true;
-            var forwarding = reported
-                .Targets.Where(id => !visited.Contains(id))
-                .Select(topology.FindQueue)
-                .OfType<AmqpQueue>()
-                .Where(target => target.Options.Declaration.RoutesDeadLetters)
-                .Take(ChainLengthMax - visited.Count)
-                .ToList();
-            visited.UnionWith(forwarding.Select(target => target.Id));
-            foreach (var next in (await forwarding.Select(CallLeaderAsync).InOrderAsync()).OfType<QueueRoom>())
-                open.Enqueue(next);
-        }
-
-        return false;
-    }
-
-    private Task<QueueRoom?> CallLeaderAsync(AmqpQueue queue) =>
-        links.CallAsync<QueueRoom>(queue.LeaderOf(0, node), new QueueRoom { Queue = queue.Id });
+    /// <summary>Sends a request to the leader of its queue. Returns null if there is no response.</summary>
+    public async Task<QueueRoom?> CallLeaderAsync(QueueRoom request) =>
+        topology.FindQueue(request.Queue) is { } queue ? await links.CallAsync<QueueRoom>(queue.LeaderOf(0, node), request) : null;
 }
 
 /// <summary>The number of messages and body bytes that a queue accepts; negative above its limit.</summary>
@@ -100,10 +70,4 @@ internal sealed record Room(long Messages, long BodyBytes)
     public static Room None { get; } = new(0, 0);
 
     public bool IsFull => Messages <= 0 || BodyBytes <= 0;
-
-    /// <summary>Whether the queue rejects all publishers, because forwarded messages are waiting.</summary>
-    public bool IsBlocked { get; init; }
-
-    /// <summary>The queues for which the delay queue of the <see cref="DeliveryDelays"/> accepts no messages.</summary>
-    public List<Uuid> FullTargets { get; init; } = [];
 }

@@ -70,6 +70,10 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     /// <summary>Returns the caller's permission for a virtual host from the catalog, or null.</summary>
     public CatalogEntry? PermissionIn(string host) => Catalog.Find(new(CatalogKind.Permission, caller.Principal.Name, host));
 
+    /// <summary>Returns the topic permission that restricts the caller's access to subscriptions, or null.</summary>
+    public CatalogEntry? TopicPermissionIn(string host) =>
+        _access.IsUnlimited ? null : Catalog.Find(new(CatalogKind.TopicPermission, caller.Principal.Name, host, Subscription.Exchange));
+
     /// <summary>Returns false if a topic permission forbids a routing key. As in RabbitMQ, a user without one may use any key.</summary>
     public bool PermitsKey(PermissionKind kind, AmqpExchange exchange, string key) =>
         _access.IsUnlimited
@@ -86,9 +90,7 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
     {
         if (_access.IsUnlimited || targets.Find(static queue => queue.StoresTopic) is not { } subscribed)
             return null;
-        var permission = Catalog.Find(
-            new(CatalogKind.TopicPermission, caller.Principal.Name, subscribed.VirtualHost, Subscription.Exchange)
-        );
+        var permission = TopicPermissionIn(subscribed.VirtualHost);
         foreach (var key in keys)
         {
             if (permission?.Permits(PermissionKind.Write, key) == false)

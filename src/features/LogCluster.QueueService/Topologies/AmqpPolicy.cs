@@ -1,3 +1,4 @@
+using LogCluster.Metadata.Images;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Amqp;
 using LogCluster.Rules.Patterns;
@@ -21,6 +22,12 @@ internal sealed class AmqpPolicy(PolicyRecord record)
 
     /// <summary>Null if an older release accepted a pattern that this one does not support.</summary>
     private readonly BoundedRegex? _pattern = BoundedRegex.TryParse(record.Pattern, out var regex, out _) ? regex : null;
+
+    /// <summary>The topic permission that the owner had when it set the policy; null if none restricted it.</summary>
+    private readonly CatalogEntry? _topicPermission =
+        record.TopicPermission is [_, ..] && RouteOwner.CallerOf(record.Owner) is { } owner
+            ? new(new(CatalogKind.TopicPermission, owner.Principal.Name, record.VirtualHost, Subscription.Exchange), record.TopicPermission)
+            : null;
 
     public bool HasValidPattern => _pattern is not null;
 
@@ -121,10 +128,15 @@ internal sealed class AmqpPolicy(PolicyRecord record)
         && (
             target is AmqpQueue queue
                 ? !queue.IsDelayQueue
+                    && PermitsTopicOf(queue)
                     && !(record.RestsOnTag && queue.Protection.NeedsResource)
                     && (record.ApplyTo is "all" or "queues" || record.ApplyTo == $"{new QueueArguments(queue.Arguments).Type}_queues")
                 : !record.IsOperator && record.ApplyTo is "all" or "exchanges"
         );
+
+    /// <summary>A policy can discard or divert messages, so it skips the subscriptions whose topic its owner may not read.</summary>
+    private bool PermitsTopicOf(AmqpQueue queue) =>
+        !queue.StoresTopic || _topicPermission?.Permits(PermissionKind.Read, queue.Subscription?.Topic ?? Subscription.AnyTopic) != false;
 
     /// <summary>Returns whether this policy has higher priority than another. The name breaks ties, so that all nodes agree.</summary>
     private bool Outranks(PolicyRecord rival) =>

@@ -46,6 +46,7 @@ internal sealed class QueueOptions
         // one.
         var isOpenEnded = DeadLetterExchange == "" && DeadLetterKey is null && queue.Owner.Length > 0;
         DeadLetterOwner = Argument(ExchangeKey) is null && !isOpenEnded && policy is not null ? policy.Record.Owner : queue.Owner;
+        PolicyOwner = policy?.Record.Owner ?? "";
         DeadLetterKeyOwner =
             Argument(ExchangeKey) is not null && Argument(RoutingKey) is null && DeadLetterKey is not null ? policy!.Record.Owner : "";
         if (arguments.IsAutoCreated && DeadLetterExchange is null)
@@ -145,6 +146,9 @@ internal sealed class QueueOptions
 
     /// <summary>The caller whose policy adds the routing key to the exchange of an argument; otherwise empty.</summary>
     public string DeadLetterKeyOwner { get; }
+
+    /// <summary>The caller who set the policy; empty without a policy or an authorizer.</summary>
+    public string PolicyOwner { get; }
 
     /// <summary>The queue that is created on demand for the poison messages of an auto-created queue; otherwise null.</summary>
     public string? OwnDeadLetterQueue { get; }

@@ -12,6 +12,9 @@ public sealed record Subscription(string ClientId, string Name, bool IsDurable, 
 {
     internal const string Exchange = "amq.topic";
 
+    /// <summary>The wildcard that stands for an unknown topic in permission checks.</summary>
+    internal const string AnyTopic = "#";
+
     private const string DurablePrefix = "amq.sub.";
     private const string NonDurablePrefix = "amq.shared.";
 

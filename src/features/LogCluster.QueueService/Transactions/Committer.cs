@@ -68,14 +68,23 @@ internal sealed class Committer(TopologyCache topology, NodeLinks links, AmqpCon
             {
                 if (topology.FindQueue(id) is not { } queue || !QueueCapacityCheck.MayReject(queue, topology))
                     return ErrorCode.None;
-                if (await rooms.ForPublishersAsync(queue) is not { } room)
+                if (await rooms.ForPublishersAsync(queue) is not var (room, backpressure))
                     return ErrorCode.RequestTimedOut;
-                var delayed = plan.Writes.GetValueOrDefault(new(queue.Record.DelayTopic, 0), []);
-                if (room.IsBlocked || delayed.Exists(send => rooms.Blocks(room, queue, send.Message)))
-                    throw attempts.Fail($"{queue} forwards to a queue that is at the length limit of its operator policy");
-                return count <= room.Messages && bodyBytes <= room.BodyBytes
-                    ? ErrorCode.None
-                    : throw attempts.Fail($"the messages exceed the length limit of {queue}");
+                if (count > room.Messages || bodyBytes > room.BodyBytes)
+                    throw attempts.Fail($"the messages exceed the length limit of {queue}");
+                if (!queue.IsDelayQueue)
+                    await AdmitAsync(await backpressure.FindFullTargetsAsync(), count);
+                foreach (var delayed in plan.Writes.GetValueOrDefault(new(queue.Record.DelayTopic, 0), []))
+                    await AdmitAsync(await backpressure.FindFullTargetsAsync(delayed.Message), 1);
+                await backpressure.ChargeAsync();
+                return ErrorCode.None;
+
+                async Task AdmitAsync(List<Uuid> full, long messageCount)
+                {
+                    if (!await backpressure.AllowsAsync(full, messageCount))
+                        throw attempts.Fail($"{queue} forwards to a queue that is at the length limit of its operator policy");
+                    backpressure.Use(full, messageCount);
+                }
             });
         }
     }

@@ -170,6 +170,8 @@ internal sealed class AmqpPart(ModuleHost host, AmqpBudgets budgets, Installatio
 
     public void OnLogRecovered() => _built?.OnLogRecovered();
 
+    public Task PrepareDrainAsync() => _built?.PrepareDrainAsync() ?? Task.CompletedTask;
+
     public Task DrainAsync() => _built?.DrainAsync() ?? Task.CompletedTask;
 
     public Task AbortWaitsAsync()

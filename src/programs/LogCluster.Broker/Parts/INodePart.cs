@@ -37,6 +37,9 @@ internal interface INodePart
     /// <summary>Called when a log has been created after an earlier attempt failed.</summary>
     void OnLogRecovered() { }
 
+    /// <summary>Finishes work that depends on other components. Called before any component is drained.</summary>
+    Task PrepareDrainAsync() => Task.CompletedTask;
+
     /// <summary>
     /// Finishes work that should not wait for a restart. Called at the start of a clean shutdown, while the node still leads its
     /// partitions.

@@ -47,6 +47,8 @@ internal sealed class NodeParts : INodePart, IDisposable
 
     public async Task DrainAsync()
     {
+        foreach (var part in _parts)
+            await part.PrepareDrainAsync();
         foreach (var draining in _parts.ConvertAll(part => part.DrainAsync()))
             await draining;
     }
