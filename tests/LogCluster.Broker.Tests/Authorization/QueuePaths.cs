@@ -71,7 +71,9 @@ internal sealed class QueuePaths(TestBroker broker, string user, string name, (s
 
     private static Task? With<T>(Func<T, Task>? attempt, Func<Task<T>> open, Func<T, IDisposable> connectionOf)
     {
+#pragma warning disable MA0022 // Null means that this path lacks the operation.
         return attempt is null ? null : RunAsync();
+#pragma warning restore MA0022
 
         async Task RunAsync()
         {

@@ -1,5 +1,6 @@
 using LogCluster.Core;
 using LogCluster.Core.Wire;
+using LogCluster.DeliveryEngine.Queues;
 using LogCluster.Protocol;
 using LogCluster.Protocol.Rpc;
 using LogCluster.QueueService.Links;
@@ -51,7 +52,7 @@ public sealed class WireCompatibilityTests
         Expect(new CountMessages(Queue, 1), kind: 11, $"{Id}00000001 00 00");
         Expect(new PurgeMessages(Queue, 1), kind: 11, $"{Id}00000001 01 00");
         Expect(new ReadMessage(Queue, 1, 9), kind: 22, $"{Id}00000001 0000000000000009 ff 00000000 00 01 00");
-        Expect(new SkipMessage(Queue, 1, 9, 2, Outcome: 0), kind: 22, $"{Id}00000001 0000000000000009 00 00000002 00 01 00");
+        Expect(new SkipMessage(Queue, 1, 9, 2, Settlement.Accepted), kind: 22, $"{Id}00000001 0000000000000009 00 00000002 00 01 00");
         Expect(
             new QueueSkip { IsPending = true },
             kind: 22,

@@ -5,7 +5,6 @@ using LogCluster.Core.Security;
 using LogCluster.Metadata.Configuration;
 using LogCluster.Metadata.Controllers;
 using LogCluster.Protocol.MetadataRecords;
-using LogCluster.Rules;
 
 namespace LogCluster.Backup.Restoring;
 

@@ -42,10 +42,11 @@ internal sealed class RestorePointSelector(BackupContext node, RestoreRequest re
     {
         if (request.AtMs >= 0 || RestoreOrigin.OfIncomplete(node.Image).Any(origin => origin.TimeMs == chosen.Point.TimeMs))
             return;
+        var byName = chosen.Topics.ToLookup(topic => topic.Name, StringComparer.Ordinal);
         // The replacement for a lost cluster gets the newest topics.
         var reused = (
             from item in chosen.Deleted
-            join topic in chosen.Topics on item.Topic equals topic.Name
+            from topic in byName[item.Topic]
             where topic.Id != item.TopicId && !topic.IsRestored && (!chosen.IsWide || node.Image.FindTopic(topic.Id) is not null)
             where _names.Exists(name => name.TimeMs <= item.TimeMs)
             select item

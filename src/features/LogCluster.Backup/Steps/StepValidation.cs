@@ -1,5 +1,3 @@
-using LogCluster.Protocol;
-
 namespace LogCluster.Backup.Steps;
 
 /// <summary>Checks what the backup steps assume of their requests. Without an authorizer, any client can send them.</summary>

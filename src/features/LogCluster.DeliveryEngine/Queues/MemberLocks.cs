@@ -96,7 +96,7 @@ public sealed class MemberLocks
                     return ErrorCode.InvalidRecordState;
             }
         }
-        // A refused renewal must not take the statuses beside it along: those jobs are done, and would be delivered again.
+        // A refused renewal must not discard the acknowledgements beside it: those jobs are done, and would be delivered again.
         var refusedCount = Settings.AllowsRenewal ? 0 : acknowledged.RemoveAll(one => one.Type == AcknowledgeType.Renew);
         Apply(acknowledged, NewLock(memberId));
         return refusedCount == 0 ? ErrorCode.None : ErrorCode.InvalidRecordState;

@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Storage.Checkpoints;
 using LogCluster.Storage.Directories;
 using LogCluster.Storage.Disk;

@@ -1,4 +1,3 @@
-using LogCluster.Core;
 using LogCluster.Storage.Disk;
 using LogCluster.Storage.Producers;
 using LogCluster.Storage.Segments;
