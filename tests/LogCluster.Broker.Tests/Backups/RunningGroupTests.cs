@@ -64,22 +64,6 @@ public sealed class RunningGroupTests
     }
 
     [Fact]
-    public void A_running_member_starts_at_the_first_record_of_a_recreated_topic()
-    {
-        using var cluster = WithBackup(1);
-        cluster.Run(1, async connection =>
-        {
-            var member = await DeleteUnderMemberAsync(cluster, connection, "g");
-            await cluster.CreatePlainAsync();
-            await member.PollAsync(seconds: 2);
-            Assert.Equal(0, member.Position);
-            member.Position = 3;
-            await member.PollAsync(seconds: 1);
-            Assert.Equal(["t-0=3"], await connection.CommittedAsync("g"));
-        });
-    }
-
-    [Fact]
     public void A_trim_names_the_group_that_it_overtakes_and_a_reset_requires_a_pause()
     {
         using var cluster = WithBackup(1);

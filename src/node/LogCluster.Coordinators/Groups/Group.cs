@@ -44,14 +44,11 @@ internal abstract class Group(string id)
     /// </summary>
     public abstract bool IsSubscribed(string topic);
 
-    /// <summary>The deleted topics for which classic members may still cache positions; null without any. Not persisted.</summary>
-    public SortedSet<string>? StaleTopics { get; set; }
-
     /// <summary>The pause that a restore has requested; null without one. Not persisted.</summary>
     public RestorePause? RestorePause { get; set; }
 
     /// <summary>Returns whether an operator or a restore has paused the group, so that its members should own no partitions.</summary>
-    public virtual bool IsHeldIn(MetadataImage image) => image.IsHeld(Id) || RestorePause?.AppliesIn(image) == true;
+    public bool IsHeldIn(MetadataImage image) => image.IsHeld(Id) || RestorePause?.AppliesIn(image) == true;
 
     /// <summary>
     /// Returns whether the group is paused and all partitions are revoked. Its offsets may then be changed as if it had no members.

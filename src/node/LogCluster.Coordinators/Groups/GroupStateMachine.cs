@@ -1,4 +1,3 @@
-using LogCluster.Coordinators.Groups.Classic;
 using LogCluster.Coordinators.Groups.Offsets;
 using LogCluster.Core;
 using LogCluster.Protocol;
@@ -217,11 +216,8 @@ internal sealed class GroupStateMachine(int shard, GroupSettings settings, IGrou
         var decision = NewDecision(0);
         GroupSweep.Start([.. _table.All.Select(entry => entry.Id)], decision, (groupId, step) =>
         {
-            if (_table.Find(groupId) is not { } entry)
-                return;
-            OffsetDeletions.DeleteTopics(entry, _table.Pending, topics, beforeOffset, step);
-            if (entry.Group is ClassicGroup classic)
-                StalePositions.OnDeleted(classic, topics, step.Image);
+            if (_table.Find(groupId) is { } entry)
+                OffsetDeletions.DeleteTopics(entry, _table.Pending, topics, beforeOffset, step);
         });
         return decision.Reply(default(NoReply));
     }

@@ -180,8 +180,6 @@ internal sealed class ClassicGroup(string id) : Group(id)
         PreviousState = State;
         State = state;
         StateTimestampMs = wallClockMs;
-        if (state == ClassicGroupState.Empty)
-            StaleTopics = null;
     }
 
     private bool CanMoveTo(ClassicGroupState state) => Array.Find(Transitions, transition => transition.To == state).From.Contains(State);
@@ -250,9 +248,6 @@ internal sealed class ClassicGroup(string id) : Group(id)
             Protocols = record.Protocol is { } protocol ? [new MemberProtocol(protocol, recorded.Subscription)] : [],
             Assignment = recorded.Assignment,
         };
-
-    public override bool IsHeldIn(MetadataImage image) =>
-        base.IsHeldIn(image) || (StaleTopics is { } stale && StalePositions.FindRecreated(stale, image).Any());
 
     public override bool IsSubscribed(string topic) => SubscribedTopics?.Contains(topic) ?? IsConsumerGroup;
 

@@ -20,13 +20,6 @@ internal static class Holds
     {
         if (group is not { State: ClassicGroupState.Stable, IsConsumerGroup: true })
             return;
-        // A member that reports old partitions without being cooperative does not rejoin by itself.
-        if (group is { StaleTopics: not null, IsEmptied: true })
-        {
-            Rebalances.Prepare(group, new(RebalanceCause.HoldChanged, "a topic was recreated"), decision);
-            return;
-        }
-
         var isHeld = group.IsHeldIn(decision.Image);
         if (isHeld != IsEmptied(group))
             Rebalances.Prepare(group, new(RebalanceCause.HoldChanged, isHeld ? "it is paused" : "it was resumed"), decision);
@@ -35,7 +28,6 @@ internal static class Holds
     /// <summary>Returns the leader's SyncGroup request, with empty assignments substituted if the group is paused.</summary>
     public static SyncCommand Apply(ClassicGroup group, SyncCommand sync, GroupDecisionBuilder decision)
     {
-        StalePositions.OnSync(group, decision);
         group.IsEmptied = group.IsConsumerGroup && group.IsHeldIn(decision.Image);
         return IsEmptied(group)
             ? sync with

@@ -7,7 +7,6 @@ namespace LogCluster.Coordinators.Groups.Offsets;
 /// repeatedly commit all of them, regardless of which partitions they own. Such a commit is stale in these cases:
 /// <code>
 /// while the pause is in effect                always: no member owns a partition
-/// for a topic that was deleted while owned    always, until the members have rejoined
 /// afterwards, for an offset that was set     if the member does not own the partition
 ///     ... forwards                           if it is below that offset
 ///     ... backwards                          if it is the replaced one, until a consumer fetches the new one
@@ -34,7 +33,7 @@ internal sealed class HoldFence(GroupEntry? entry, string memberId, GroupDecisio
     /// <summary>Returns whether a member's commit is stale and must not be applied.</summary>
     public bool IsStale(TopicPartition id, long offset)
     {
-        if (_holdsMembers || entry?.Group?.StaleTopics?.Contains(id.Topic) == true)
+        if (_holdsMembers)
             return true;
         if (Find(id) is not { ReplacedUnderHold: { } replaced } set || offset == set.Offset)
             return false;
