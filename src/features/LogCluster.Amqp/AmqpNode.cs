@@ -17,7 +17,10 @@ public sealed class AmqpNode(QueueNode service)
     public async Task<ManagementResponse> ManageAsync(ManagementRequest request) =>
         await ManagementApi.ServeAsync(await service.OpenFrontendAsync(), request);
 
-    /// <summary>Waits for other nodes as long as it takes. Throws a <see cref="BrokerConfigurationException"/> with one sentence.</summary>
+    /// <summary>
+    /// Installs the startup definitions and the default user, waiting for other nodes without a timeout. Throws
+    /// <see cref="BrokerConfigurationException"/> with a one-sentence message.
+    /// </summary>
     public async Task InstallAsync(Installation installation, CancellationToken stop)
     {
         while (true)
@@ -35,7 +38,7 @@ public sealed class AmqpNode(QueueNode service)
     }
 
     /// <summary>
-    /// Lets a user of whom only RabbitMQ's hash is known authenticate with SCRAM from now on, if this is its password. Throws
+    /// Creates SCRAM credentials for a user that has only a RabbitMQ password hash, if the password matches that hash. Throws
     /// <see cref="IOException"/>.
     /// </summary>
     public async Task CompletePasswordAsync(Caller caller, string password)

@@ -3,8 +3,9 @@ using static LogCluster.Protocol.RestorePoint;
 namespace LogCluster.Backup.Format;
 
 /// <summary>
-/// The list of a topic's extents. A restore point has only the newest ones itself, or it would grow with each round. The others are in
-/// index objects, which merge like the runs of a merge tree. So a topic has few of them, and an extent is written again only a few times.
+/// Reads and compacts a topic's extent list. A restore point contains only the newest extents, so that it does not grow with each round.
+/// Older extents are in index objects, which merge like the runs of an LSM tree. A topic therefore has few indexes, and each extent is
+/// rewritten only a few times.
 /// </summary>
 public sealed class ExtentIndex(BackupArchive archive, SavedTopic topic)
 {

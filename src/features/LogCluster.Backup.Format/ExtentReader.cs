@@ -13,7 +13,7 @@ public sealed class ExtentReader(BackupArchive archive, Uuid topicId, MemoryBudg
 
     private static int ReadsAtOnce => Knob.Of(32);
 
-    /// <summary>Downloading this many unneeded bytes is cheaper than another request.</summary>
+    /// <summary>The largest gap within one range read. Downloading these unneeded bytes is cheaper than another request.</summary>
     private static int GapBytesMax => Knob.Of(256 << 10);
 
     /// <summary>Once set, no further read starts, and the stream ends after the reads in flight.</summary>

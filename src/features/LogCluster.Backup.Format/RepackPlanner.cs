@@ -8,10 +8,13 @@ namespace LogCluster.Backup.Format;
 /// </summary>
 internal sealed class RepackPlanner(SavedTopic topic)
 {
-    /// <summary>Packs above an eighth of the maximum are efficient to read, and rewriting them would store their bytes twice.</summary>
+    /// <summary>
+    /// The divisor of the maximum pack size that defines a small pack. Packs above an eighth of the maximum are efficient to read, and
+    /// rewriting them would store their bytes twice.
+    /// </summary>
     private const int SmallFraction = 8;
 
-    /// <summary>Obsolete bytes may contain values that compaction has erased, so none may stay.</summary>
+    /// <summary>Whether all obsolete bytes must be removed, because they may contain values that compaction has erased.</summary>
     private readonly bool _mustErase = topic.Partitions.Exists(saved => saved is { CompactedOffset: > 0, Generation: > 0 });
 
     /// <summary>Groups neighbouring extents by their pack.</summary>

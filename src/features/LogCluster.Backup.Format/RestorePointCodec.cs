@@ -24,6 +24,7 @@ internal static class RestorePointCodec
 
     private static ReadOnlySpan<byte> SignedMagic => "LCB2"u8;
 
+    /// <summary>Encodes a restore point or an index as a stored object.</summary>
     /// <param name="sign">Returns the signature of the gzipped message; null for an index.</param>
     public static byte[] Encode(RestorePoint point, Func<ReadOnlyMemory<byte>, byte[]>? sign = null)
     {

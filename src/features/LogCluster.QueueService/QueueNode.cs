@@ -55,6 +55,7 @@ public sealed class QueueNode
     private volatile bool _isRunning;
     private volatile bool _isDraining;
 
+    /// <summary>Creates the queue service of a broker.</summary>
     /// <param name="router">For the links to other nodes.</param>
     public QueueNode(AmqpContext node, LeaderRouter router)
     {

@@ -61,6 +61,7 @@ public sealed partial class RegistryService
 
     private long _nextRetirementMs = long.MinValue;
 
+    /// <summary>Creates the schema registry of a broker.</summary>
     /// <param name="meter">Null if metrics are disabled.</param>
     public RegistryService(RegistryContext node, Meter? meter)
     {
@@ -246,6 +247,7 @@ public sealed partial class RegistryService
             .OnFailure(failure => _node.Runtime.Failures.Report(FailureDomain.BackgroundLoop, "schemas", failure));
     }
 
+    /// <summary>Evaluates and commits a change on the leader. Rejects the change while another registry is running.</summary>
     /// <param name="decided">An earlier evaluation, which is reused if the log has not grown.</param>
     private async Task<RegistryReply> CommitAsync(Caller caller, RegistryCall call, (CallContext Context, RegistryReply Reply)? decided)
     {

@@ -81,6 +81,7 @@ public sealed class SavedSchemas(Func<string, bool> isWanted)
         return ([.. wanted.Distinct()], targets);
     }
 
+    /// <summary>Returns whether the registry lacks a saved version. Throws if that version conflicts with the current state.</summary>
     /// <param name="isTarget">Whether the version is referenced, and so cannot be renumbered.</param>
     private static bool IsMissing(SubjectVersion version, RegistryState present, bool isTarget)
     {

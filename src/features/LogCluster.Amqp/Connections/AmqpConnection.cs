@@ -14,6 +14,7 @@ internal sealed class AmqpConnection : QueueConnection
     private readonly SendOrPostCallback _receive;
     private readonly bool _takesBlocks;
 
+    /// <summary>Creates the connection after a successful handshake.</summary>
     /// <param name="capabilities">The extensions that the client understands.</param>
     public AmqpConnection(ClientLogin login, ConnectionParameters parameters, FieldTable capabilities)
         : base(login, parameters)

@@ -6,7 +6,7 @@ using LogCluster.QueueService.Clients;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>
-/// The methods that have arrived for one channel number. They run in their order, and one that waits holds up no other channel.
+/// Runs the methods of one channel number in arrival order. A waiting method blocks no other channel.
 /// <code>
 /// closed --channel.open--> open --channel.close, or the end of the connection--> closed
 ///                           +--an error--> failed: all is dropped --channel.close-ok--^
@@ -30,10 +30,10 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
 
     public bool IsOutputFull => session.Output.IsFull;
 
-    /// <summary>The connection may forget it.</summary>
+    /// <summary>Whether the channel is fully closed, so that the connection may remove it.</summary>
     public bool IsClosed => _open is null && !_isRunning && (!_awaitsCloseOk || session.IsEnding);
 
-    /// <summary>It must be flushed in each turn.</summary>
+    /// <summary>Whether the channel must be flushed in each turn.</summary>
     public bool HasWork =>
         _open is { Consumers.HasWork: true } or { Replies.HasWork: true }
         || _unroutedPublishCount > 0
@@ -51,7 +51,7 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
 
     public FrameWriter Method(MethodId id) => FrameWriter.Method(connection.Output, number, id);
 
-    /// <summary>Null unless it is open.</summary>
+    /// <summary>Returns the channel's details, or null unless it is open.</summary>
     public SurveyResult.ChannelFacts? Describe() =>
         _open is not { } open
             ? null
@@ -216,12 +216,17 @@ internal sealed class ChannelLine(ushort number, AmqpConnection connection, Clie
 
     private Task WaitForTurnAsync(ClientMethod method) => MayRun(method) ? Task.CompletedTask : WaitLongAsync(method);
 
-    /// <summary>A client may publish without reading, since that adds little to the output.</summary>
+    /// <summary>
+    /// Returns whether the quota and the output buffer allow a method to run. A client may publish without reading, because publishes add
+    /// little output.
+    /// </summary>
     private bool MayRun(ClientMethod method) =>
         !session.Connection.Mute.IsOn
         && (method is ClientMethod.Publish { Mandatory: false } ? !session.Output.IsOverfull : !session.Output.IsFull);
 
-    /// <summary>Settlements overtake the publishes that wait for a quota, or a slow publisher would also be a slow consumer.</summary>
+    /// <summary>
+    /// Waits until a method may run. Settlements overtake throttled publishes; otherwise a slow publisher would also be a slow consumer.
+    /// </summary>
     private async Task WaitLongAsync(ClientMethod method)
     {
         var mayBeOvertaken = method is ClientMethod.Publish && _open is { Publisher.IsTransactional: false };

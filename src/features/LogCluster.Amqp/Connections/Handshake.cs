@@ -8,8 +8,8 @@ using LogCluster.Security.Sasl;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>
-/// Takes a client from the protocol header to connection.open (section 2.2.4). Any other frame ends the connection with an
-/// <see cref="IOException"/>, so a stranger costs one frame of memory. It runs on the receiving loop.
+/// Runs the handshake from the protocol header to connection.open (section 2.2.4), on the receive loop. An unexpected frame closes the
+/// connection with an <see cref="IOException"/>, so an unauthenticated client holds at most one frame of memory.
 /// </summary>
 internal sealed class Handshake(ClientLogin login) : IHandshake
 {
@@ -31,7 +31,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
     private ConnectionParameters _terms = new("AMQP 0-9-1", AmqpFraming.FrameBytesMax);
     private FieldTable _capabilities;
 
-    /// <summary><see cref="MethodId.None"/> stands for the protocol header.</summary>
+    /// <summary>The next expected method; <see cref="MethodId.None"/> for the protocol header.</summary>
     private MethodId _expected;
 
     /// <summary>
@@ -82,7 +82,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         );
     }
 
-    /// <summary>Null for a heartbeat.</summary>
+    /// <summary>Decodes the method in a frame. Returns null for a heartbeat.</summary>
     private ClientMethod? ReadMethod(ReadOnlyMemory<byte> frame)
     {
         var (type, channel, payload) = AmqpFraming.Open(frame, _terms.FrameBytesMax);

@@ -7,8 +7,8 @@ using LogCluster.QueueService.Protocols;
 namespace LogCluster.Amqp.Connections;
 
 /// <summary>
-/// Turns the frames of an open connection into methods, and joins each publish with its content. It runs on the receiving loop, which it
-/// holds up at the limits of the <see cref="InboundLimiter"/>. After an <see cref="AmqpException"/> it must be cleared.
+/// Decodes the frames of an open connection into methods, and joins each publish with its content. Runs on the receive loop, and blocks
+/// that loop at the limits of the <see cref="InboundLimiter"/>. The caller must clear the reader after an <see cref="AmqpException"/>.
 /// </summary>
 /// <param name="post">Takes each method, with its memory.</param>
 internal sealed class MethodReader(AmqpConnection connection, ClientSession session, Action<ClientMethod> post) : IFrameReader
@@ -117,7 +117,7 @@ internal sealed class MethodReader(AmqpConnection connection, ClientSession sess
         post(content.Method);
     }
 
-    /// <summary>The clock runs for one message at a time, and passes to the largest one that is left.</summary>
+    /// <summary>Restarts the arrival deadline for the largest incomplete message. Only one message is timed at a time.</summary>
     private void TimeNext()
     {
         var next = _incompleteBytes > 0 ? _incomplete.Values.MaxBy(content => content.Bytes?.Length ?? 0) : null;
@@ -136,7 +136,7 @@ internal sealed class MethodReader(AmqpConnection connection, ClientSession sess
 
         public bool IsTimed { get; set; }
 
-        /// <summary>A body that is too large is read and dropped, since it costs only its channel.</summary>
+        /// <summary>Whether the body is stored. An oversized body is read and discarded, so that only its channel fails.</summary>
         public bool IsKept => Method.BodyBytes <= AmqpMessage.BodyBytesMax;
     }
 }

@@ -5,10 +5,10 @@ using LogCluster.QueueService.Clients;
 
 namespace LogCluster.Amqp.Connections;
 
-/// <summary>Turns the methods of one channel, between its open and its close, into calls of the service. One at a time.</summary>
+/// <summary>Translates the methods of an open channel into queue service calls, one method at a time.</summary>
 internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
 {
-    /// <summary>After so many declarations that had to wait for publishes, the client evidently declares before each publish.</summary>
+    /// <summary>The number of declarations that wait for publishes before the client is assumed to declare before each publish.</summary>
     private const int WaitingDeclarationsMax = 16;
 
     private readonly QueueOperations _queues = new(session);
@@ -20,7 +20,7 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
 
     public ChannelConsumers Consumers { get; } = new(channel, session);
 
-    /// <summary>Null unless it consumes direct replies.</summary>
+    /// <summary>The channel's direct reply-to consumer, or null.</summary>
     public ReplyConsumer? Replies { get; private set; }
 
     /// <inheritdoc cref="ChannelPublisher.Publish"/>
@@ -47,7 +47,10 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
         }
     }
 
-    /// <summary>Any other method. It sees the effects of all earlier publishes and settlements of the channel.</summary>
+    /// <summary>
+    /// Executes a method other than a publish or settlement. The method sees the effects of the channel's earlier publishes and
+    /// settlements.
+    /// </summary>
     public async Task ExecuteAsync(ClientMethod method)
     {
         await WaitForPublishesAsync(method);
@@ -92,7 +95,7 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
         }
     }
 
-    /// <summary>Gives back what the client holds, and confirms what it has published.</summary>
+    /// <summary>Requeues the client's unacknowledged messages, and confirms its publishes.</summary>
     public async Task CloseAsync()
     {
         Replies?.End();
@@ -108,8 +111,9 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
     }
 
     /// <summary>
-    /// A client that declares before each publish would get one message into each flush. So its declarations stop waiting, and their count
-    /// may lack the messages that are in progress. A passive declaration asks for that count, and always waits.
+    /// Waits for earlier publishes before a method runs. If a client declares before each publish, its declarations stop waiting; otherwise
+    /// each flush would contain one message. Their message count may then omit in-flight messages. A passive declaration requests that
+    /// count, so it always waits.
     /// </summary>
     private Task WaitForPublishesAsync(ClientMethod method)
     {
@@ -122,7 +126,7 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
         return Publisher.DrainAsync();
     }
 
-    /// <summary>The methods whose response has no fields.</summary>
+    /// <summary>Executes a method whose response has no fields.</summary>
     private Task ExecutePlainAsync(ClientMethod method)
     {
         switch (method)
@@ -174,7 +178,9 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
             _ => new(ReplyCode.CommandInvalid, "unimplemented method"),
         };
 
-    /// <summary>The publishes come first, so an interrupted commit may repeat work, but loses none.</summary>
+    /// <summary>
+    /// Commits the channel's transaction. Publishes are committed first, so an interrupted commit may repeat work, but loses none.
+    /// </summary>
     private async Task CommitAsync()
     {
         await Publisher.CommitAsync();
@@ -211,7 +217,7 @@ internal sealed class OpenChannel(ChannelLine channel, ClientSession session)
         return Task.CompletedTask;
     }
 
-    /// <summary>An empty name stands for the queue that the channel has declared last.</summary>
+    /// <summary>Resolves a queue name. An empty name stands for the queue that the channel has declared last.</summary>
     private string NameOf(string queue) =>
         queue.Length > 0 ? queue : _lastDeclared ?? throw new AmqpException(ReplyCode.NotFound, "no previously declared queue");
 

@@ -32,10 +32,10 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public VirtualHostPermissions HostPermissions { get; } = new(frontend, request.Caller);
 
-    /// <summary>It has the tag as the call begins.</summary>
+    /// <summary>Whether the caller had the administrator tag when the call began.</summary>
     public bool IsAdministrator { get; } = new SessionPermissions(frontend.Node, request.Caller).HasTag(AmqpAccess.Administrator);
 
-    /// <summary>The node stands in for RabbitMQ's image, which lets guest in from anywhere.</summary>
+    /// <summary>Whether guest may connect from any host, as in the RabbitMQ container image that this node replaces.</summary>
     public bool AdmitsGuest { get; init; }
 
     public CatalogStore Catalog => field ??= new(this);
@@ -46,7 +46,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     private SessionPermissions Viewer => field ??= new(frontend.Node, request.Caller) { HasEveryPermission = Monitors };
 
-    /// <summary>Empty before <see cref="ReadBodyAsync"/>.</summary>
+    /// <summary>The JSON request body; empty before <see cref="ReadBodyAsync"/>.</summary>
     public JsonInput Body { get; private set; }
 
     public string[] Path { get; } = [.. request.Path.Select(JsonInput.Short)];
@@ -58,7 +58,9 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     /// <inheritdoc cref="SessionPermissions.Sees"/>
     public bool Sees(Destination entry) => Viewer.Sees(entry);
 
-    /// <summary>Within this API, and only here, a tag stands for permissions on the cluster.</summary>
+    /// <summary>
+    /// Returns whether the caller may perform a cluster operation. User tags grant cluster permissions only within this API.
+    /// </summary>
     public bool AllowsOnCluster(AclOperation operation) =>
         (operation == AclOperation.Describe ? Monitors : IsAdministrator) || Permissions.Allows(operation, Resource.Cluster);
 
@@ -74,7 +76,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
 
     public HashSet<string> Scope(string? host) => host is null ? [.. Node.Config.AmqpVirtualHosts] : [Existing(host)];
 
-    /// <summary>A tenant learns only the names of the virtual hosts in which it sees something.</summary>
+    /// <summary>Lists the visible virtual hosts. A tenant sees only virtual hosts that contain an object visible to that tenant.</summary>
     public List<string> Hosts(string? host) =>
         host is not null ? [Existing(host)]
         : AllowsOnCluster(AclOperation.Describe) ? [.. Node.Config.AmqpVirtualHosts.Order(StringComparer.Ordinal)]
@@ -92,7 +94,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     public List<T> Visible<T>(string? host)
         where T : Destination => Scope(host) is var hosts && (Monitors || HostPermissions.HasAny) ? Sorted<T>(hosts, Sees) : [];
 
-    /// <summary>Null also if the caller may not see it.</summary>
+    /// <summary>Finds a queue or exchange. Returns null if it is missing or hidden from the caller.</summary>
     public Destination? Find(string host, string name, bool isQueue) =>
         (isQueue ? Topology.FindQueue(host, name) : (Destination?)Topology.FindExchange(host, name)) is { } entry
         && HasHost(host)
@@ -104,11 +106,13 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
     public Task AsClientAsync(string host, Func<DirectSession, Task> work) =>
         DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work);
 
-    /// <summary>The same for an import or the deletion of a virtual host, for which an administrator needs no permission.</summary>
+    /// <summary>Calls the service for an import or a virtual host deletion, for which an administrator needs no permission.</summary>
     public Task AsAdministratorAsync(string host, Func<DirectSession, Task> work) =>
         DirectSession.UseAsync(frontend, request.Caller, host, ClientLogin.UserOf(request.Caller), work, IsAdministrator);
 
-    /// <summary>Creates the exchanges that every virtual host has. A monitor lists them without a permission in it.</summary>
+    /// <summary>
+    /// Creates the standard exchanges of a virtual host. A monitoring user may list them without a permission in that virtual host.
+    /// </summary>
     public Task DeclareStandardAsync(string host) =>
         DirectSession.UseAsync(frontend, request.Caller, host, user: "", _ => Task.CompletedTask, AllowsOnCluster(AclOperation.Describe));
 
@@ -135,7 +139,7 @@ internal sealed class ApiCall(QueueFrontend frontend, ManagementRequest request)
         return connections!;
     }
 
-    /// <summary>For the changes that AMQP has no method for. The caller checks the permissions.</summary>
+    /// <summary>Submits a topology change for which AMQP has no method. The caller checks the permissions.</summary>
     public Task ChangeAsync(IMessage change) =>
         UntilAsync(async () =>
         {

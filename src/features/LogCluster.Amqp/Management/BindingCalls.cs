@@ -7,10 +7,12 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Bindings. A caller sees those whose two ends it sees.</summary>
+/// <summary>
+/// Serves the binding calls of the management API. A binding is visible if the caller may see its source and destination.
+/// </summary>
 internal sealed class BindingCalls(ApiCall call)
 {
-    /// <summary>With the binding that each queue has to the default exchange.</summary>
+    /// <summary>Lists the visible bindings, including each queue's implicit binding to the default exchange.</summary>
     public List<BindingRow> Visible(string? host) => RowsTo(call.Visible<Destination>(host));
 
     public List<BindingRow> RowsTo(IEnumerable<Destination> targets) =>
@@ -27,7 +29,9 @@ internal sealed class BindingCalls(ApiCall call)
     public List<BindingRow> Between(BindingRow ends) =>
         call.Find(ends.Host, ends.Target, ends.IsToQueue) is { } target ? RowsTo([target]).FindAll(row => row.Source == ends.Source) : [];
 
-    /// <summary>Some tools do not escape the key a second time in a path.</summary>
+    /// <summary>
+    /// Finds a binding by its properties key. Also accepts the unescaped key, because some tools do not double-escape it in a path.
+    /// </summary>
     public BindingRow? Find(BindingRow ends, string propertiesKey)
     {
         var rows = Between(ends);
@@ -69,7 +73,7 @@ internal sealed class BindingCalls(ApiCall call)
     }
 }
 
-/// <summary>A binding by the names of its ends.</summary>
+/// <summary>A binding, with its source and destination identified by name.</summary>
 internal sealed record BindingRow(
     string Host,
     string Source,
@@ -79,10 +83,12 @@ internal sealed record BindingRow(
     FieldTable Arguments = default
 )
 {
-    /// <summary>Its owner has lost a permission, so it routes nothing.</summary>
+    /// <summary>Whether the binding routes nothing, because its owner has lost a permission.</summary>
     public bool IsDead { get; init; }
 
-    /// <summary>Tells apart the bindings with the same ends: the escaped key, and behind a tilde a hash of the arguments.</summary>
+    /// <summary>
+    /// The key that distinguishes bindings with the same source and destination: the escaped routing key, a tilde, and an argument hash.
+    /// </summary>
     public string PropertiesKey
     {
         get

@@ -14,8 +14,8 @@ internal sealed class ClusterCalls(ApiCall call)
     public const string IdParameter = "internal_cluster_id";
 
     /// <summary>
-    /// Those of RabbitMQ's feature flags whose features exist here. We have no streams, but NServiceBus does not start without their flag.
-    /// It declares no stream.
+    /// The RabbitMQ feature flags reported as enabled. Streams are unsupported, but NServiceBus requires their flag at startup, although it
+    /// declares no stream.
     /// </summary>
     private static readonly string[] Features = ["implicit_default_bindings", "quorum_queue", "stream_queue"];
 
@@ -93,7 +93,7 @@ internal sealed class ClusterCalls(ApiCall call)
         return row;
     }
 
-    /// <summary>Every listed feature flag is always enabled.</summary>
+    /// <summary>Handles a request to enable a feature flag. Changes nothing, because every listed flag is always enabled.</summary>
     public ManagementResponse EnableFeature(string name)
     {
         call.RequireOnCluster("feature flags", AclOperation.AlterConfigs);

@@ -9,7 +9,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// The connections of all nodes, with their channels and consumers. Those of other users need a permission on the cluster.
+/// Serves the calls for the connections, channels and consumers of all nodes. Access to other users' connections requires a cluster
+/// permission.
 /// </summary>
 internal sealed class ConnectionCalls(ApiCall call)
 {

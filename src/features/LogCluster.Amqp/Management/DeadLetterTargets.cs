@@ -4,7 +4,7 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Our own call: the topics of the queues that are bound behind a dead-letter exchange, for the trace and the redrive of our tools.
+/// Lists the topics of the queues bound to a dead-letter exchange. The trace and redrive tools use this LogCluster extension.
 /// </summary>
 internal static class DeadLetterTargets
 {
@@ -12,8 +12,8 @@ internal static class DeadLetterTargets
         call.Many(Find(call), queue => new() { ["topic"] = queue.Record.Topic, ["last"] = queue.Options.DeadLetterExchange is null });
 
     /// <summary>
-    /// The queues whose dead letters may reach the one with this topic. A redrive writes to these on the word of a header, so the list
-    /// lacks the queues over Kafka's topics, and each way whose maker has lost a permission.
+    /// Lists the queues whose dead letters may reach this topic's queue. A redrive trusts a message header to choose among them. The list
+    /// therefore omits queues over existing Kafka topics, and routes whose owner has lost a permission.
     /// </summary>
     public static ManagementResponse ListOrigins(ApiCall call, string topic)
     {

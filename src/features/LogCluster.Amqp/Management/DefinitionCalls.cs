@@ -11,18 +11,18 @@ namespace LogCluster.Amqp.Management;
 /// <param name="host">Null for all virtual hosts, which each entry then names.</param>
 internal sealed class DefinitionCalls(ApiCall call, string? host)
 {
-    /// <summary>So many sessions declare side by side, and share the writes of the topology.</summary>
+    /// <summary>The number of sessions that declare concurrently, and so share topology writes.</summary>
     private const int Lanes = 16;
 
     private readonly HashSet<(string Section, int Index)> _skipped = [];
 
-    /// <summary>Only for the import at a start: gets a clause about each thing that it leaves undone.</summary>
+    /// <summary>Receives a warning clause for each item that the startup import skips; null for other imports.</summary>
     public Action<string>? Warn { get; init; }
 
-    /// <summary>A refused entry goes to <see cref="Warn"/>, and the import continues.</summary>
+    /// <summary>Whether the import reports a rejected entry to <see cref="Warn"/> and continues.</summary>
     public bool SkipsRefused { get; init; }
 
-    /// <summary>An export is complete or refused, because it serves as a backup.</summary>
+    /// <summary>Exports the definitions. An export serves as a backup, so it fails rather than omit entries.</summary>
     public ManagementResponse Export()
     {
         if (host is null)
@@ -68,7 +68,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         });
     }
 
-    /// <summary>Our own call: lists the entries that no import would take, by section and index.</summary>
+    /// <summary>Lists the entries that an import would reject, by section and index. This call is a LogCluster extension.</summary>
     public ManagementResponse Check() => call.Many(new DefinitionCheck(call, host).Run(), refusal => new()
             {
                 ["section"] = refusal.Section,
@@ -82,7 +82,8 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
             .Request;
 
     /// <summary>
-    /// Without <see cref="SkipsRefused"/> it changes nothing if its check refuses an entry. After any other failure it may be repeated.
+    /// Imports the definitions. Without <see cref="SkipsRefused"/>, nothing changes if validation rejects an entry. After any other
+    /// failure, the import may be retried.
     /// </summary>
     public async Task<ManagementResponse> ImportAsync()
     {
@@ -113,7 +114,9 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         return ManagementResponse.Done;
     }
 
-    /// <summary>Fails closed: the node starts without a rejected entry, which may have been meant to narrow a user's access.</summary>
+    /// <summary>
+    /// Revokes a user's access after a rejected entry. The node starts without that entry, which may have been meant to narrow the access.
+    /// </summary>
     private async Task<string> RevokeAsync(string section, JsonInput entry)
     {
         var note = "";
@@ -179,7 +182,10 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
     private List<JsonInput> EntriesOf(string section) =>
         [.. call.Body.Items(section).Where((_, index) => !_skipped.Contains((section, index)))];
 
-    /// <summary>The check cannot foresee every refusal, such as that of a quota.</summary>
+    /// <summary>
+    /// Applies a change, and reports a rejection as a warning if <c>SkipsRefused</c> is set. Validation cannot predict every rejection,
+    /// such as an exceeded quota.
+    /// </summary>
     private async Task TryAsync(Func<Task> change)
     {
         try
@@ -192,7 +198,7 @@ internal sealed class DefinitionCalls(ApiCall call, string? host)
         }
     }
 
-    /// <summary>A user of Kafka's protocol belongs to the definitions only if it has a permission or a tag.</summary>
+    /// <summary>Exports users and permissions. A Kafka user is included only if it has a RabbitMQ permission or tag.</summary>
     private (List<JsonObject> Users, List<JsonObject> Permissions) ExportUsers()
     {
         var users = call.Users;

@@ -7,13 +7,11 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>
-/// Foresees which entries of the definitions in a call an import would refuse, with the checks of the import itself. It changes nothing.
-/// </summary>
+/// <summary>Dry-runs a definitions import with the import's own checks, to find the entries that would be rejected.</summary>
 /// <param name="host">Null for all virtual hosts, which each entry then names.</param>
 internal sealed class DefinitionCheck(ApiCall call, string? host)
 {
-    /// <summary>Each refusal costs far more than the few bytes of its entry.</summary>
+    /// <summary>The maximum number of reported rejections. Each costs far more than the few bytes of its entry.</summary>
     private const int RefusalsMax = 10_000;
 
     private readonly List<DefinitionRefusal> _refusals = [];
@@ -21,10 +19,12 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
     /// <summary>The virtual hosts that the import will add.</summary>
     private readonly HashSet<string> _hosts = new(StringComparer.Ordinal);
 
-    /// <summary>A node without authentication is what RabbitMQ is with its default user, so that one needs no import.</summary>
+    /// <summary>
+    /// Returns whether the node has no authentication. It then behaves like RabbitMQ with the default user, so guest needs no import.
+    /// </summary>
     public static bool HasOnlyGuest(ApiCall call) => !call.Node.Runtime.Authentication.HasUsers && call.Permissions.IsUnlimited;
 
-    /// <summary>In the order of the import. Throws <see cref="AmqpException"/> if they are too many.</summary>
+    /// <summary>Returns the rejected entries in import order. Throws <see cref="AmqpException"/> if there are too many.</summary>
     public List<DefinitionRefusal> Run()
     {
         if (host is null)
@@ -126,7 +126,8 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
     }
 
     /// <summary>
-    /// Our own section: the queues that <c>logctl migrate rabbitmq</c> will fill, directly or through an exchange of its own.
+    /// Validates a queue that <c>logctl migrate rabbitmq</c> will fill, directly or through its own exchange. This definitions section is a
+    /// LogCluster extension.
     /// </summary>
     private static void CheckMove(ClientSession session, JsonInput entry)
     {
@@ -180,5 +181,5 @@ internal sealed class DefinitionCheck(ApiCall call, string? host)
     }
 }
 
-/// <summary>An entry that no import would take.</summary>
+/// <summary>A definitions entry that an import would reject.</summary>
 internal sealed record DefinitionRefusal(string Section, int Index, AmqpException Cause);

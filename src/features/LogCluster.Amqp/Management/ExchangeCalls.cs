@@ -29,7 +29,8 @@ internal sealed class ExchangeCalls(ApiCall call)
     }
 
     /// <summary>
-    /// With the default exchange, which has no record. The first connection to a virtual host creates the other standard ones.
+    /// Lists the exchanges, including the default exchange, which has no record. The first connection to a virtual host creates the other
+    /// standard exchanges.
     /// </summary>
     public async Task<List<AmqpExchange>> ListAsync(string? host)
     {

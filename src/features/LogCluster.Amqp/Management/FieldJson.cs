@@ -8,7 +8,7 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Field tables and the properties of messages as JSON, which knows neither the widths of numbers nor bytes.</summary>
+/// <summary>Converts field tables and message properties to and from JSON, which has neither numeric widths nor byte strings.</summary>
 internal static class FieldJson
 {
     public static JsonObject ToJson(this FieldTable table) => ObjectOf(table.Fields);

@@ -11,7 +11,9 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Virtual hosts, which are the entries of a setting of the cluster. A change needs the permission to alter that.</summary>
+/// <summary>
+/// Serves the virtual host calls. Virtual hosts are listed in a cluster setting, so a change requires permission to alter that setting.
+/// </summary>
 internal sealed class HostCalls(ApiCall call)
 {
     private const string HostsKey = "amqp.virtual.hosts";
@@ -23,7 +25,9 @@ internal sealed class HostCalls(ApiCall call)
     private const sbyte Append = 2;
     private const sbyte Subtract = 3;
 
-    /// <summary>Throws <see cref="AmqpException"/> for a name or a setting that we do not serve, and for a missing permission.</summary>
+    /// <summary>
+    /// Validates a virtual host. Throws <see cref="AmqpException"/> for an unsupported name or setting, or a missing permission.
+    /// </summary>
     public void Check(string host, JsonInput settings)
     {
         if (host.Length == 0 || host != host.Trim() || host.Contains(',', StringComparison.Ordinal))
@@ -71,7 +75,7 @@ internal sealed class HostCalls(ApiCall call)
             );
     }
 
-    /// <summary>Adds a virtual host, or changes its note or the type of its new queues.</summary>
+    /// <summary>Adds a virtual host, or changes its description, tags or default queue type.</summary>
     public async Task<ManagementResponse> PutAsync(string host, JsonInput settings)
     {
         var (isNew, type) = (!call.HasHost(host), DefaultTypeIn(settings) ?? DefaultTypeOf(host));
@@ -88,7 +92,8 @@ internal sealed class HostCalls(ApiCall call)
     }
 
     /// <summary>
-    /// The same for a call of its own. As in RabbitMQ, a user of this API gets all permissions in a virtual host that it adds.
+    /// Adds or updates a virtual host for a direct API call. As in RabbitMQ, a user of this API gets all permissions in a virtual host that
+    /// it adds.
     /// </summary>
     public async Task<ManagementResponse> PutAndGrantAsync(string host)
     {
@@ -101,7 +106,8 @@ internal sealed class HostCalls(ApiCall call)
     }
 
     /// <summary>
-    /// Also deletes all that it holds, with the caller's permissions. It stays listed until it is empty, so a failed call can be repeated.
+    /// Deletes a virtual host and its contents, with the caller's permissions. It stays listed until it is empty, so a failed call can be
+    /// repeated.
     /// </summary>
     public async Task<ManagementResponse> DeleteAsync(string host)
     {
@@ -161,7 +167,7 @@ internal sealed class HostCalls(ApiCall call)
         return metadata;
     }
 
-    /// <summary>An export has it among the metadata. Null if it names none.</summary>
+    /// <summary>Returns the default queue type in the settings, or null. An export stores the type in its metadata object.</summary>
     private static string? DefaultTypeIn(JsonInput settings) =>
         settings.Text(TypeField, settings.Inner("metadata").Text(TypeField, "")) is not ("" or "undefined") and var type ? type : null;
 
@@ -190,7 +196,10 @@ internal sealed class HostCalls(ApiCall call)
 
     private List<Destination> EntriesOf(string host) => call.Topology.Destinations.FindAll(entry => entry.VirtualHost == host);
 
-    /// <summary>Exclusive queues end with their connections, and no client may delete a standard exchange.</summary>
+    /// <summary>
+    /// Deletes the queues and exchanges of a virtual host. Skips exclusive queues, which end with their connections, and standard
+    /// exchanges, which clients cannot delete.
+    /// </summary>
     private Task EmptyAsync(string host) => call.AsAdministratorAsync(host, async client =>
         {
             foreach (
@@ -200,7 +209,7 @@ internal sealed class HostCalls(ApiCall call)
                 await client.DeleteAsync(entry);
         });
 
-    /// <summary>Adds a virtual host, or its note, to the list of a setting, or removes it. Completes when every node knows it.</summary>
+    /// <summary>Adds or removes a virtual host or its note in a list setting. Completes when every node has applied the change.</summary>
     private async Task AlterAsync(string key, string host, bool adds)
     {
         if (IsDone())
@@ -241,7 +250,7 @@ internal sealed record HostNote(string Host, string Description = "", string Tag
 {
     private const int LengthMax = 1_000;
 
-    /// <summary>Its form in the list of the setting.</summary>
+    /// <summary>The note, encoded as an entry of the list setting.</summary>
     public string Entry => string.Join(':', new[] { Host, Description, Tags }.Select(Uri.EscapeDataString));
 
     public static HostNote Parse(string entry) =>
@@ -249,7 +258,10 @@ internal sealed record HostNote(string Host, string Description = "", string Tag
             ? new(host, description, tags)
             : new("");
 
-    /// <summary>An export has both among the metadata. One that the settings do not name stays.</summary>
+    /// <summary>
+    /// Returns this note with the description and tags from the settings, or from an export's metadata object. Omitted values are
+    /// unchanged.
+    /// </summary>
     public HostNote With(JsonInput settings)
     {
         var metadata = settings.Inner("metadata");

@@ -10,14 +10,14 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>The definitions and the default user with which a node starts, as RabbitMQ does. Each start repeats it.</summary>
+/// <summary>Installs the definitions and the default user at each node startup, as RabbitMQ does.</summary>
 /// <param name="Definitions">The files, each with the setting and the path that an error names.</param>
 /// <param name="User">Null for none.</param>
 public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> Definitions, DefaultUser? User)
 {
     /// <summary>
-    /// Throws <see cref="BrokerConfigurationException"/> with one plain sentence, and <see cref="IOException"/> while other nodes are
-    /// missing.
+    /// Imports the definitions and creates the default user. Throws <see cref="BrokerConfigurationException"/> with one plain sentence, and
+    /// <see cref="IOException"/> while other nodes are missing.
     /// </summary>
     internal async Task RunAsync(QueueFrontend frontend)
     {
@@ -96,8 +96,8 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
     }
 
     /// <summary>
-    /// Creates the default user once, so that it stays deleted or demoted. Where no other user can grant access, a new name creates another
-    /// one.
+    /// Creates the default user only once, so that a deletion or demotion persists. If no other user can grant access, configuring a new
+    /// name creates another default user.
     /// </summary>
     private static async Task InstallAsync(ApiCall call, DefaultUser user, bool hadUsers)
     {
@@ -114,7 +114,10 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
             Warn(call, "no user has the administrator tag; to create one, set RABBITMQ_DEFAULT_USER to a new name");
     }
 
-    /// <summary>The password comes last, so the next start completes what a crash has interrupted.</summary>
+    /// <summary>
+    /// Creates the default user with its tags and permissions. The password comes last, so the next start completes what a crash has
+    /// interrupted.
+    /// </summary>
     private static async Task AddAsync(ApiCall call, DefaultUser user)
     {
         await call.Catalog.ApplyAsync(
@@ -130,15 +133,15 @@ public sealed record Installation(IReadOnlyList<(string Origin, byte[] Json)> De
 /// <param name="Origin">The setting that an error names.</param>
 public sealed record DefaultUser(string Name, string Password, string VirtualHost, string Origin)
 {
-    /// <summary>No setting names it, so the users of the definitions replace it.</summary>
+    /// <summary>Whether no setting names this user, so that the users in the definitions replace it.</summary>
     public bool IsImplied { get; init; }
 
     public required IReadOnlyList<string> Tags { get; init; }
 
-    /// <summary>Its permission, in the order of <see cref="PermissionKind"/>.</summary>
+    /// <summary>The user's permission patterns, in <see cref="PermissionKind"/> order.</summary>
     public required IReadOnlyList<string> Patterns { get; init; }
 
-    /// <summary>RabbitMQ settings alone enabled authentication, so the cluster has no superuser.</summary>
+    /// <summary>Whether RabbitMQ settings alone enabled authentication, so that the cluster has no superuser.</summary>
     public bool OwnsCluster { get; init; }
 
     public override string ToString() => Name;

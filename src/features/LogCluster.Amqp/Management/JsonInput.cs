@@ -12,7 +12,9 @@ namespace LogCluster.Amqp.Management;
 /// </summary>
 internal readonly struct JsonInput(JsonElement element)
 {
-    /// <summary>A token costs twelve bytes and more, however short it is. Real definitions of the largest size have fewer.</summary>
+    /// <summary>
+    /// The maximum number of JSON tokens in a body. Each token costs at least twelve bytes. The largest real definitions have fewer tokens.
+    /// </summary>
     private const int TokensMax = 3_000_000;
 
     public static JsonInput Parse(ReadOnlyMemory<byte> body)
@@ -47,6 +49,7 @@ internal readonly struct JsonInput(JsonElement element)
             ? value
             : null;
 
+    /// <summary>Reads a string property.</summary>
     /// <param name="fallback">Null if the value is required.</param>
     public string Text(string name, string? fallback = null) =>
         Find(name) switch
@@ -90,7 +93,7 @@ internal readonly struct JsonInput(JsonElement element)
             ? [.. list.EnumerateArray().Select(item => Short($"{item}"))]
             : throw Wrong(name, "a list");
 
-    /// <summary>Tags, in a list or in one string with commas.</summary>
+    /// <summary>Reads tags from a JSON array or a comma-separated string.</summary>
     public List<string> Words(string name) =>
         [
             .. (Find(name) is { ValueKind: JsonValueKind.Array } ? string.Join(',', Names(name)) : Text(name, ""))
@@ -101,7 +104,7 @@ internal readonly struct JsonInput(JsonElement element)
 
     private FieldTable ToTable() => element.ValueKind == JsonValueKind.Object ? FieldJson.Read(element) : default;
 
-    /// <summary>RabbitMQ writes some empty objects as empty lists.</summary>
+    /// <summary>Wraps a JSON object. Also accepts an empty array, which RabbitMQ writes for some empty objects.</summary>
     private static JsonInput ObjectOf(JsonElement value, string name) =>
         value.ValueKind == JsonValueKind.Object || (value.ValueKind == JsonValueKind.Array && value.GetArrayLength() == 0)
             ? new(value)

@@ -19,6 +19,7 @@ internal sealed class LimitCalls(ApiCall call, bool isOfUsers)
                 .Select(limit => KeyValuePair.Create(limit.Key.Name, (JsonNode?)AmqpLimits.ValueOf(limit)))
         );
 
+    /// <summary>Lists the limits that the caller may see.</summary>
     /// <param name="only">Null for all subjects that the caller may see.</param>
     public List<JsonObject> Visible(string? only) =>
         [

@@ -6,7 +6,8 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Responds with a list, by RabbitMQ's parameters for names, order, pages and columns. It keeps one row at a time as JSON objects.
+/// Builds a list response, applying RabbitMQ's name filter, sort, paging and column parameters. Only one row at a time exists as JSON
+/// objects.
 /// </summary>
 internal static class Listing
 {
@@ -84,7 +85,7 @@ internal static class Listing
     private static List<string[]> ColumnsOf(ApiCall call) =>
         [.. call.Query("columns")?.Split(',').Select(column => column.Split('.')) ?? []];
 
-    /// <summary>Keeps only these columns; without any it keeps all.</summary>
+    /// <summary>Reduces a row to the given columns. An empty list selects all columns.</summary>
     private static JsonObject Cut(JsonObject row, List<string[]> columns)
     {
         foreach (var (name, value) in columns is [] ? [] : row.ToList())

@@ -10,6 +10,7 @@ namespace LogCluster.Amqp.Management;
 /// <summary>The routes of RabbitMQ's management API. Thread-safe.</summary>
 internal static class ManagementApi
 {
+    /// <summary>Routes and serves one management API request.</summary>
     /// <param name="frontend">Null if the node cannot serve AMQP now.</param>
     public static async Task<ManagementResponse> ServeAsync(QueueFrontend? frontend, ManagementRequest request)
     {
@@ -43,10 +44,7 @@ internal static class ManagementApi
         }
     }
 
-    /// <summary>
-    /// Checks the permissions that the path alone demands, before the body costs anything. False for a call that is not served, and so
-    /// needs none.
-    /// </summary>
+    /// <summary>Checks the permissions that the path requires, before the body is read. Returns false for an unsupported call.</summary>
     private static bool AdmitsBody(ApiCall call)
     {
         switch (call.Path)
@@ -196,7 +194,7 @@ internal static class ManagementApi
             _ => MissingFeatures.Change(call),
         };
 
-    /// <summary>Completes when the change is in force on every node.</summary>
+    /// <summary>Serves a call that changes users. Completes when the change is in force on every node.</summary>
     private static async Task<ManagementResponse> ChangeUsersAsync(ApiCall call)
     {
         call.RequireOnCluster("users", AclOperation.Alter);
@@ -248,6 +246,6 @@ internal static class ManagementApi
     private static BindingRow EndsOf(ApiCall call) =>
         new(call.Existing(call.Path[1]), Unaliased(call.Path[3]), call.Path[5], IsToQueue: call.Path[4] == "q");
 
-    /// <summary>A path cannot end with the empty name of the default exchange.</summary>
+    /// <summary>Maps amq.default to the default exchange's empty name, which cannot end a path.</summary>
     private static string Unaliased(string exchange) => exchange == "amq.default" ? "" : exchange;
 }

@@ -8,7 +8,7 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>A call of RabbitMQ's management API, apart from the protocol that has carried it.</summary>
+/// <summary>A RabbitMQ management API request, independent of its transport.</summary>
 /// <param name="Target">The path below <c>/api/</c> with its query, still escaped, because names have slashes.</param>
 public sealed record ManagementRequest(Caller Caller, string Method, string Target)
 {
@@ -23,7 +23,7 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
     /// </summary>
     public Func<ReadOnlyMemory<byte>, Task>? SendPartAsync { get; init; }
 
-    /// <summary>Whether logctl or the console sent it. Their users need no tag for what their permissions allow.</summary>
+    /// <summary>Whether logctl or the console sent the request. Their users need only permissions, and no management tag.</summary>
     public bool IsFromTool { get; init; }
 
     /// <summary>The AMQP listeners of this node.</summary>
@@ -33,7 +33,7 @@ public sealed record ManagementRequest(Caller Caller, string Method, string Targ
     public string[] Path => [.. Target.Split('?')[0].TrimEnd('/').Split('/').Select(Uri.UnescapeDataString)];
 }
 
-/// <summary>A status of HTTP, and JSON.</summary>
+/// <summary>A management API response: an HTTP status and a JSON body.</summary>
 public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = default)
 {
     public static ManagementResponse Done { get; } = new(204);
@@ -55,7 +55,7 @@ public sealed record ManagementResponse(int Status, ReadOnlyMemory<byte> Body = 
 
     internal static ManagementResponse Stored(bool isNew) => isNew ? new(201) : Done;
 
-    /// <summary>RabbitMQ has status 401 also for a missing permission.</summary>
+    /// <summary>Converts an AMQP error to an HTTP response. As in RabbitMQ, a missing permission also yields status 401.</summary>
     internal static ManagementResponse Of(AmqpException refusal) =>
         refusal.Code switch
         {

@@ -10,7 +10,7 @@ namespace LogCluster.Amqp.Management;
 /// <summary>Publishes and gets messages.</summary>
 internal sealed class MessageCalls(ApiCall call)
 {
-    /// <summary>A response gets no further message when it has so many bytes.</summary>
+    /// <summary>The response size after which no further message is added.</summary>
     private const int ResponseBytesMax = 4 << 20;
 
     public async Task<ManagementResponse> PublishAsync(string host, string exchange)
@@ -65,7 +65,10 @@ internal sealed class MessageCalls(ApiCall call)
         return rows.Complete();
     }
 
-    /// <summary>Our own call: a <see cref="MessageSkip"/>. It responds with the names of the queues that receive the message.</summary>
+    /// <summary>
+    /// Runs a <see cref="MessageSkip"/>, which is a LogCluster extension. It responds with the names of the queues that receive the
+    /// message.
+    /// </summary>
     public async Task<ManagementResponse> SkipAsync(string host, string queue)
     {
         var target = call.Body.Find("target") is null ? null : call.Body.Name("target");

@@ -11,7 +11,9 @@ namespace LogCluster.Amqp.Management;
 /// <summary>Streams the JSON array of a get in parts, so that its memory does not grow with the size of a message.</summary>
 internal sealed class MessageRows : IDisposable
 {
-    /// <summary>The JSON writer reserves six times the size of a text that requires escapes.</summary>
+    /// <summary>
+    /// The number of bytes encoded at a time. The JSON writer reserves six times the size of a text that requires escapes.
+    /// </summary>
     private const int SegmentBytes = 4 << 10;
 
     private const int PartBytesMin = 32 << 10;
@@ -25,6 +27,7 @@ internal sealed class MessageRows : IDisposable
     private readonly uint _shownBytesMax;
     private readonly bool _allowsText;
 
+    /// <summary>Starts the JSON array for a request.</summary>
     /// <param name="shownBytesMax">Truncates each payload.</param>
     /// <param name="allowsText">Whether a payload that is valid UTF-8 appears as text instead of Base64.</param>
     public MessageRows(ManagementRequest request, uint shownBytesMax, bool allowsText)

@@ -4,8 +4,8 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// The calls for features of RabbitMQ that we lack. Tools read them along with all else, and take a 404 for a deleted virtual host. So a
-/// list of such things is empty, and a change is refused with the reason.
+/// Serves the calls for unsupported RabbitMQ features: lists are empty, and changes are rejected with a reason. Tools read these lists
+/// routinely, and would interpret a 404 as a deleted virtual host.
 /// </summary>
 internal static class MissingFeatures
 {

@@ -12,7 +12,7 @@ internal sealed class NamePattern(string pattern)
         ? regex
         : throw AmqpException.Precondition($"the pattern is not a valid regular expression: {error}");
 
-    /// <summary>Suffices for an ordinary pattern on tens of thousands of names.</summary>
+    /// <summary>The remaining match steps. The initial value suffices for an ordinary pattern on tens of thousands of names.</summary>
     private long _stepsLeft = 20_000_000;
 
     public bool IsMatch(string name) =>

@@ -6,7 +6,10 @@ using LogCluster.QueueService.Protocols;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>The brokers. Their figures need the permission to describe the cluster, and a node that does not respond has none.</summary>
+/// <summary>
+/// Serves the node calls of the management API. Broker statistics require permission to describe the cluster, and are omitted for
+/// unresponsive nodes.
+/// </summary>
 internal sealed class NodeCalls(ApiCall call)
 {
     public async Task<ManagementResponse> ListAsync()

@@ -4,8 +4,8 @@ using LogCluster.QueueService.Topologies;
 namespace LogCluster.Amqp.Management;
 
 /// <summary>
-/// Our own call: lists the routes that have stopped, for <c>health</c>, and those that depend on a user's grants, for the preview of its
-/// deletion.
+/// Lists stopped routes for <c>health</c>, and routes that depend on a user's grants, to preview that user's deletion. This call is a
+/// LogCluster extension.
 /// </summary>
 internal sealed class OwnedRoutes(ApiCall call)
 {

@@ -6,7 +6,10 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Policies. They reach the queues of all users, so they count as settings of the cluster, except for a policymaker.</summary>
+/// <summary>
+/// Serves the policy calls. Policies affect all users' queues, so they are authorized as cluster settings unless the caller is a
+/// policymaker.
+/// </summary>
 /// <param name="isOperator">Selects operator policies, which a policymaker may read but not change.</param>
 internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
 {
@@ -93,6 +96,7 @@ internal sealed class PolicyCalls(ApiCall call, bool isOperator = false)
         return ManagementResponse.Done;
     }
 
+    /// <summary>Returns whether the caller has the policymaker tag and a permission in the virtual host.</summary>
     /// <param name="host">Null for any.</param>
     private bool IsPolicymakerIn(string? host) =>
         call.Permissions.HasTag("policymaker") && (host is null || call.HostPermissions.HasPermissionIn(host));

@@ -8,7 +8,7 @@ using LogCluster.QueueService.Topologies;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Lists queues, with the figures that their leaders have now.</summary>
+/// <summary>Lists queues, with current statistics from their leaders.</summary>
 internal sealed class QueueCalls(ApiCall call)
 {
     public static JsonObject DefinitionOf(AmqpQueue queue)
@@ -57,7 +57,9 @@ internal sealed class QueueCalls(ApiCall call)
         return ManagementResponse.OfCheck(down is [var first, ..] ? $"Queues without a leader: {down.Count}, such as {first}." : null);
     }
 
-    /// <summary>Our own call: the topic and the group of the durable queue with this name, in each virtual host that has one.</summary>
+    /// <summary>
+    /// Lists the topic and group of each durable queue with this name, across virtual hosts. This call is a LogCluster extension.
+    /// </summary>
     public ManagementResponse ListNamed(string name) =>
         call.Many(
             call.Node.Config.AmqpVirtualHosts.Select(host => call.Find(host, name, isQueue: true))
@@ -66,7 +68,9 @@ internal sealed class QueueCalls(ApiCall call)
             StorageOf
         );
 
-    /// <summary>Our own call: the same for all durable queues, and for the hidden ones of delayed exchanges.</summary>
+    /// <summary>
+    /// Lists the topic and group of all durable queues, including hidden delay queues. This call is a LogCluster extension.
+    /// </summary>
     public ManagementResponse ListStorage()
     {
         var ends = DeadLetterTargets.Find(call).Where(queue => queue.Options.DeadLetterExchange is null).ToHashSet();
@@ -111,7 +115,9 @@ internal sealed class QueueCalls(ApiCall call)
             ["group"] = queue.Record.Resource,
         };
 
-    /// <summary>As in RabbitMQ, a queue that is down has no counts, so that no script takes it for empty.</summary>
+    /// <summary>
+    /// Builds the JSON row of a queue. As in RabbitMQ, an unavailable queue has no counts, so that scripts do not consider it empty.
+    /// </summary>
     private JsonObject RowOf(AmqpQueue queue, List<SurveyResult.LeaderFacts> leaders)
     {
         var isRunning = leaders.Count == queue.PartitionCount(call.Node.Image);
@@ -151,10 +157,10 @@ internal sealed class QueueCalls(ApiCall call)
     }
 }
 
-/// <summary>The sums over some leaders.</summary>
+/// <summary>Sums the statistics of a set of queue leaders.</summary>
 internal sealed class QueueTotals(List<SurveyResult.LeaderFacts> leaders)
 {
-    /// <summary>A consumer is known to all leaders of its queue.</summary>
+    /// <summary>The number of consumers. Only partition 0 is counted, because every leader of a queue knows each consumer.</summary>
     public int Consumers => leaders.Where(leader => leader.Partition == 0).Sum(leader => leader.Consumers);
 
     public JsonObject Stats

@@ -8,7 +8,7 @@ using LogCluster.Security.Sasl;
 
 namespace LogCluster.Amqp.Management;
 
-/// <summary>Users with their passwords and tags. Each is a SCRAM user of the cluster.</summary>
+/// <summary>Serves the calls for users, passwords and tags. Each user is a SCRAM user of the cluster.</summary>
 internal sealed class UserCalls(ApiCall call)
 {
     private const int TagsMax = 32;
@@ -16,7 +16,7 @@ internal sealed class UserCalls(ApiCall call)
 
     private UserDirectory Users => call.Users;
 
-    /// <summary>As in RabbitMQ, a user of this API needs one of its tags to call it. Kafka's users need none.</summary>
+    /// <summary>Throws if a RabbitMQ user lacks a tag for the management API, as RabbitMQ does. Kafka users need no tag.</summary>
     public void RequireTag()
     {
         var access = new Access(call.Node.Authorizer, call.Request.Caller, "AMQP");
@@ -38,7 +38,9 @@ internal sealed class UserCalls(ApiCall call)
         return Users.Exists(user) && Users.MaySee(user);
     }
 
-    /// <summary>A hash helps to guess a password, so only a caller who may replace that gets it.</summary>
+    /// <summary>
+    /// Builds the JSON row of a user. The hash helps to guess the password, so only callers who may change that password receive it.
+    /// </summary>
     public JsonObject RowOf(string user)
     {
         var row = new JsonObject { ["name"] = user };
@@ -53,7 +55,9 @@ internal sealed class UserCalls(ApiCall call)
         return row;
     }
 
-    /// <summary>Throws what <see cref="PutAsync"/> would. Returns the hash of the new password; null if that stays.</summary>
+    /// <summary>
+    /// Validates a user as <see cref="PutAsync"/> would. Returns the new password hash, or null if the password is unchanged.
+    /// </summary>
     public byte[]? Check(string user, JsonInput json)
     {
         Users.RequireChange(user);
@@ -79,7 +83,7 @@ internal sealed class UserCalls(ApiCall call)
     public async Task PutAllAsync(List<(string User, JsonInput Json)> users) => await Users.SetPasswordsAsync(await PrepareAsync(users));
 
     /// <summary>
-    /// The same at a start, which undoes no change of a password. Returns the users that keep another one for that reason.
+    /// Imports users at startup without undoing password changes. Returns the users whose changed passwords were preserved.
     /// </summary>
     public async Task<List<string>> InstallAsync(List<(string User, JsonInput Json)> users)
     {
@@ -104,8 +108,8 @@ internal sealed class UserCalls(ApiCall call)
         tags is [] ? CatalogEntry.Removal(new(CatalogKind.Tags, user)) : new(new(CatalogKind.Tags, user), tags);
 
     /// <summary>
-    /// Sets the tags, and returns the passwords to set. A new user inherits no permission of a former one. The passwords come last, so no
-    /// login meets such remains.
+    /// Sets the tags, and returns the passwords to set. A new user inherits no permissions from a deleted user of that name. Passwords are
+    /// set last, so nobody authenticates while stale permissions remain.
     /// </summary>
     private async Task<List<NewPassword>> PrepareAsync(List<(string User, JsonInput Json)> users)
     {
@@ -134,7 +138,7 @@ internal sealed class UserCalls(ApiCall call)
         return passwords;
     }
 
-    /// <summary>Checks the permissions for all before it deletes one.</summary>
+    /// <summary>Deletes users, after checking the permission for all of them.</summary>
     public async Task<ManagementResponse> DeleteAsync(List<string> users)
     {
         users.ForEach(Users.RequireChange);
@@ -152,7 +156,9 @@ internal sealed class UserCalls(ApiCall call)
         return ManagementResponse.Done;
     }
 
-    /// <summary>Null if the user comes without a password. An empty one means that it authenticates with none.</summary>
+    /// <summary>
+    /// Returns the password hash for a user entry, or null if it specifies no password. An empty value disables password authentication.
+    /// </summary>
     public static byte[]? HashIn(JsonInput json)
     {
         if (json.Find("password") is not null)

@@ -23,7 +23,7 @@ internal sealed class UserDirectory(ApiCall call)
 
     private (AclImage Of, ILookup<string, Acl> Acls)? _byPrincipal;
 
-    /// <summary>Why this cluster could not hold a user to its password and permissions, as a clause; null if it can.</summary>
+    /// <summary>Why this cluster cannot enforce passwords and permissions, as a clause; null if it can.</summary>
     public string? Obstacle =>
         !call.Node.Runtime.Authentication.HasScram ? "no listener requires SCRAM authentication"
         : call.Node.Authorizer.Policy is not { AllowsWithoutAcl: false }
@@ -34,7 +34,7 @@ internal sealed class UserDirectory(ApiCall call)
     public IEnumerable<string> Names =>
         Image.Credentials.Users.Keys.Union(call.Catalog.All(CatalogKind.User).Select(entry => entry.Key.User), StringComparer.Ordinal);
 
-    /// <summary>The caller has the permission of Kafka's protocol to change any user.</summary>
+    /// <summary>Whether the caller has the Kafka permission to change any user.</summary>
     private bool MayChangeAll =>
         call.Request.Caller == AmqpAccess.Installer || call.Permissions.Allows(AclOperation.Alter, Resource.Cluster);
 
@@ -58,7 +58,7 @@ internal sealed class UserDirectory(ApiCall call)
 
     public IReadOnlyList<string> TagsOf(string user) => Catalog.TagsOf(user);
 
-    /// <summary>Its permissions on topics open every queue, whatever its permissions are.</summary>
+    /// <summary>Returns whether the user's topic access covers every queue, regardless of its RabbitMQ permissions.</summary>
     public bool IsBeyondPermissions(string user) =>
         IsSuperUser(user)
         || AclsOf(user)
@@ -67,17 +67,20 @@ internal sealed class UserDirectory(ApiCall call)
                 && (acl.Covers(AclOperation.Read) || acl.Covers(AclOperation.Write))
             );
 
-    /// <summary>The tag administrator shows only the users of this API.</summary>
+    /// <summary>Returns whether the caller may see a user. The administrator tag reveals only RabbitMQ users.</summary>
     public bool MaySee(string user) =>
         IsRabbitUser(user) || call.Permissions.Allows(AclOperation.Describe, Resource.Cluster) || MayChangeAll;
 
-    /// <summary>A user of this API, without any permission of Kafka's protocol.</summary>
+    /// <summary>Returns whether this is a RabbitMQ user without Kafka permissions, and the caller cannot change all users.</summary>
     public bool HasOnlyPermissions(string user) => IsRabbitUser(user) && !BelongsToKafka(user) && !MayChangeAll;
 
-    /// <summary>Kafka's protocol knows this name, and this API has not set its password.</summary>
+    /// <summary>Returns whether the name belongs to a Kafka user whose password this API has not set.</summary>
     public bool IsForeign(string user) => HashOf(user) is null && BelongsToKafka(user);
 
-    /// <summary>A caller with a denial could escape it as another user.</summary>
+    /// <summary>
+    /// Returns whether the caller may change a user. The administrator tag is insufficient under a DENY ACL, which the caller could evade
+    /// as another user.
+    /// </summary>
     public bool MayChange(string user) =>
         MayChangeAll
         || (
@@ -93,7 +96,7 @@ internal sealed class UserDirectory(ApiCall call)
             call.Permissions.RequireOnCluster("users", AclOperation.Describe);
     }
 
-    /// <summary>The same for a change of this user, which the cluster must also be able to enforce.</summary>
+    /// <summary>Throws unless the caller may change this user, and the cluster can enforce the change.</summary>
     public void RequireChange(string user)
     {
         if (!MayChange(user))
@@ -108,7 +111,7 @@ internal sealed class UserDirectory(ApiCall call)
             throw AmqpException.Precondition($"'{user}' is not a valid user name");
     }
 
-    /// <summary>Creates the users if necessary. Each may occur once.</summary>
+    /// <summary>Sets passwords, and creates missing users. Each user may occur only once.</summary>
     public async Task SetPasswordsAsync(List<NewPassword> passwords)
     {
         foreach (var some in passwords.Chunk(CatalogStore.RequestEntriesMax))
@@ -125,11 +128,13 @@ internal sealed class UserDirectory(ApiCall call)
             !password.Hash.AsSpan().SequenceEqual(Image.Credentials.Find(password.User, mechanism)?.RabbitHash);
     }
 
-    /// <summary>Whether it still has the password that <see cref="InstallPasswordsAsync"/> has set.</summary>
+    /// <summary>Returns whether the user still has the password that <see cref="InstallPasswordsAsync"/> set.</summary>
     public bool HasInstalledPassword(string user) =>
         HashOf(user) is { } hash && EntryOf(user).Values.Contains(RabbitHashes.SaltOf(hash), StringComparer.Ordinal);
 
-    /// <summary>Sets passwords from the settings of the node. Their marks come first, so a crash leaves none without one.</summary>
+    /// <summary>
+    /// Sets passwords from the node configuration. Each is first marked as installed, so a crash leaves no unmarked password.
+    /// </summary>
     public async Task InstallPasswordsAsync(List<NewPassword> passwords)
     {
         var marks = passwords.ConvertAll(one => new CatalogEntry(new(CatalogKind.User, one.User), RabbitHashes.SaltOf(one.Hash)));
@@ -140,7 +145,7 @@ internal sealed class UserDirectory(ApiCall call)
         await call.Catalog.ApplyAsync(marks);
     }
 
-    /// <summary>Gives SCRAM the password of a user of whom only the hash was known. Any other password changes nothing.</summary>
+    /// <summary>Creates SCRAM credentials for a user that has only a password hash. A wrong password changes nothing.</summary>
     public async Task CompletePasswordAsync(string user, string password)
     {
         foreach (var mechanism in ScramMechanism.All)
@@ -158,7 +163,7 @@ internal sealed class UserDirectory(ApiCall call)
         }
     }
 
-    /// <summary>Also closes its connections.</summary>
+    /// <summary>Deletes a user's password, which also closes the user's connections.</summary>
     public async Task DeletePasswordAsync(string user)
     {
         foreach (var mechanism in ScramMechanism.All)
@@ -167,7 +172,7 @@ internal sealed class UserDirectory(ApiCall call)
         call.Permissions.Audit($"deleted user/{user}");
     }
 
-    /// <summary>Ends its delegation tokens, which would otherwise get the permissions of the next user with this name.</summary>
+    /// <summary>Deletes a user's delegation tokens, which would otherwise get the permissions of the next user with this name.</summary>
     public async Task DeleteTokensAsync(string user)
     {
         if (DelegationTokens.SecretKeyOf(call.Node.Config) is not { } key)
@@ -224,8 +229,8 @@ internal sealed class UserDirectory(ApiCall call)
         );
 
     /// <summary>
-    /// A name may have permissions without a password, for a certificate or a token. A password for it would take them over. The token of a
-    /// user of this API does not count, because every user can make one.
+    /// Returns whether a name is in use as a Kafka principal. Certificate and token principals may have permissions without a password,
+    /// which a new password would take over. A RabbitMQ user's tokens do not count, because every user can create tokens.
     /// </summary>
     private bool BelongsToKafka(string user) =>
         IsSuperUser(user)
@@ -247,5 +252,6 @@ internal sealed class UserDirectory(ApiCall call)
     }
 }
 
+/// <summary>A password to set for a user.</summary>
 /// <param name="Clear">Null if only the hash is known. SCRAM then gets a random secret.</param>
 internal readonly record struct NewPassword(string User, byte[] Hash, string? Clear);

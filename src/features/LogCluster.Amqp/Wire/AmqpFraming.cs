@@ -6,8 +6,8 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp.Wire;
 
 /// <summary>
-/// A frame is a type, a channel, a size, the payload and an end byte (section 4.2.3). Anything else is cut after eight bytes, so the
-/// session gets the protocol header whole, and can name the fault of a bad frame to its client.
+/// Splits a stream into AMQP 0-9-1 frames: type, channel, size, payload and end byte (section 4.2.3). Other input is passed on as eight
+/// bytes, so the session receives the whole protocol header and can report invalid frames.
 /// </summary>
 internal sealed class AmqpFraming : Framing
 {
@@ -28,7 +28,7 @@ internal sealed class AmqpFraming : Framing
             ? (int)size + 1
             : 1;
 
-    /// <summary>A <see cref="FrameWriter"/> has completed its frames.</summary>
+    /// <summary>Does nothing, because <see cref="FrameWriter"/> has already completed each frame.</summary>
     public override void Complete(WireWriter frame) { }
 
     /// <summary>Splits a received frame. Like RabbitMQ, it applies the agreed size to the payload alone.</summary>

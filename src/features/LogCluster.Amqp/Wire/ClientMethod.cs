@@ -11,7 +11,7 @@ internal record ClientMethod(bool NoWait = false)
 
     public ushort Channel { get; private set; }
 
-    /// <summary>An estimate of its memory.</summary>
+    /// <summary>The estimated memory use of the decoded method.</summary>
     public int MemoryBytes { get; private set; }
 
     public MethodId ResponseId => Id == MethodId.ExchangeUnbind ? MethodId.ExchangeUnbindOk : Id + 1;
@@ -46,7 +46,7 @@ internal record ClientMethod(bool NoWait = false)
         id is MethodId.BasicConsume or MethodId.BasicPublish or MethodId.BasicGet
         || (id is >= MethodId.ExchangeDeclare and <= MethodId.QueueUnbind && (ushort)id % 10 == 0);
 
-    /// <summary>Null for a method whose fields do not matter.</summary>
+    /// <summary>Decodes the fields of a method. Returns null if the broker ignores its fields.</summary>
     private static ClientMethod? ReadFields(MethodId id, ref FieldReader r) =>
         id switch
         {
@@ -136,6 +136,7 @@ internal record ClientMethod(bool NoWait = false)
 
     public sealed record Qos(uint PrefetchBytes, ushort PrefetchCount, bool Global) : ClientMethod;
 
+    /// <summary>The basic.consume method, which starts a consumer.</summary>
     /// <param name="NoLocal">Ignored, as by RabbitMQ.</param>
     public sealed record Consume(string Queue, string Tag, bool NoLocal, bool NoAck, bool Exclusive, bool NoWait, FieldTable Arguments)
         : ClientMethod(NoWait);
@@ -147,7 +148,7 @@ internal record ClientMethod(bool NoWait = false)
         /// <summary>The size that its content header has announced.</summary>
         public ulong BodyBytes { get; set; }
 
-        /// <summary>Set when its content has arrived. Without a body if that is too large.</summary>
+        /// <summary>The message, set when its content has arrived. An oversized body is omitted.</summary>
         public AmqpMessage Message { get; set; }
     }
 

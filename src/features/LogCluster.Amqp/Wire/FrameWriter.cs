@@ -4,7 +4,7 @@ using LogCluster.Protocol.Amqp;
 
 namespace LogCluster.Amqp.Wire;
 
-/// <summary>Appends one frame to a buffer: a chain of its fields, which <see cref="End"/> completes.</summary>
+/// <summary>Appends one frame to a buffer. The caller chains calls to write the fields, and then calls <see cref="End"/>.</summary>
 internal readonly struct FrameWriter
 {
     public const ushort BasicClass = 60;
@@ -40,12 +40,12 @@ internal readonly struct FrameWriter
         return this;
     }
 
-    /// <summary>An octet with only its first bit in use.</summary>
+    /// <summary>Writes an octet that contains a single flag in its first bit.</summary>
     public FrameWriter Bit(bool isSet) => Raw([Convert.ToByte(isSet)]);
 
     public FrameWriter Short(int value) => Raw([(byte)(value >> 8), (byte)value]);
 
-    /// <summary>A count that is too large becomes the largest that every client can read.</summary>
+    /// <summary>Writes a 32-bit count, capped at the largest value that every client can read.</summary>
     public FrameWriter Long(long value)
     {
         _buffer.WriteInt32(int.CreateSaturating(value));
@@ -58,7 +58,7 @@ internal readonly struct FrameWriter
         return this;
     }
 
-    /// <summary>A short string. A longer text is cut between two characters.</summary>
+    /// <summary>Writes a short string. Longer text is truncated at a character boundary.</summary>
     public FrameWriter Text(string text)
     {
         Span<byte> bytes = stackalloc byte[1 + byte.MaxValue];

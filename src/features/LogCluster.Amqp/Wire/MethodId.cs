@@ -72,7 +72,7 @@ internal enum MethodId
     TxRollbackOk,
 }
 
-/// <summary>A close names the method that has caused it.</summary>
+/// <summary>Attributes errors to the methods that caused them, because a close frame must name the method.</summary>
 internal static class FailedMethods
 {
     /// <summary>Awaits a service call, and attributes its error to a method.</summary>

@@ -36,6 +36,7 @@ internal sealed class Handshake(ClientLogin login) : IHandshake
         new PerformativeWriter(output).WriteClose(reason);
     }
 
+    /// <summary>Writes the broker's open frame.</summary>
     /// <param name="hasFailed">Whether a close follows at once. Clients then report its error as the result of connecting.</param>
     public static void WriteOpen(WireWriter output, ClientLogin login, bool hasFailed)
     {

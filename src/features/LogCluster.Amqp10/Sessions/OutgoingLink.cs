@@ -62,6 +62,7 @@ internal abstract class OutgoingLink(Session session, Attach attach) : Link(sess
         return Task.CompletedTask;
     }
 
+    /// <summary>Sends a delivery on this link.</summary>
     /// <param name="tag">The delivery tag of an unsettled delivery; null to send it settled.</param>
     protected void Send(ulong? tag, Payload payload)
     {

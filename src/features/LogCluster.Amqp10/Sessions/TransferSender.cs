@@ -26,6 +26,7 @@ internal sealed class TransferSender(Session session, uint initialWindow)
     /// <summary>The monotonic time since which the first withheld delivery has been first.</summary>
     public long BlockedSinceMs { get; private set; }
 
+    /// <summary>Sends a delivery, and withholds the frames that exceed the client's window.</summary>
     /// <param name="payload">Valid only during the call.</param>
     public void Send(OutgoingLink link, ulong? tag, Payload payload)
     {
@@ -91,6 +92,7 @@ internal sealed class TransferSender(Session session, uint initialWindow)
         return delivery.Rest.Length == 0;
     }
 
+    /// <summary>An outgoing delivery with its unsent payload.</summary>
     /// <param name="Id">Null until the first frame is written.</param>
     private record struct Delivery(OutgoingLink Link, ulong? Tag, Payload Rest, uint? Id = null);
 }

@@ -9,6 +9,7 @@ internal static class Addresses
 {
     public const string Management = "/management";
 
+    /// <summary>Parses a link or message address.</summary>
     /// <param name="isTopic">Whether a bare name is a topic.</param>
     public static LinkAddress Parse(string address, bool isTopic) =>
         address.Split('/', 5) switch

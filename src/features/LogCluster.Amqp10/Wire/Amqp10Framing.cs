@@ -6,8 +6,8 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.Amqp10.Wire;
 
 /// <summary>
-/// A frame is its size, a data offset, a type, a channel and a body (section 2.3). Eight bytes without a valid size are passed on alone:
-/// they are the protocol header that follows SASL, or an error that the client should hear about.
+/// Splits a stream into AMQP 1.0 frames: size, data offset, type, channel and body (section 2.3). Eight bytes without a valid size are
+/// passed on alone. They are either the protocol header after SASL, or an error to report to the client.
 /// </summary>
 internal sealed class Amqp10Framing : Framing
 {

@@ -23,6 +23,7 @@ internal readonly struct OutgoingFrame
 
     public ValueWriter Fields { get; }
 
+    /// <summary>Completes the performative, and sets the frame size.</summary>
     /// <param name="payloadBytes">The size of the payload, which the caller appends next.</param>
     public void End(int payloadBytes = 0)
     {

@@ -6,7 +6,7 @@ namespace LogCluster.Amqp10.Wire;
 /// <summary>Encodes transaction ids (section 4.5.4). The broker issues positive numbers of eight bytes.</summary>
 internal static class TransactionIds
 {
-    /// <summary>Returns 0, which no transaction has, for a malformed id.</summary>
+    /// <summary>Decodes a transaction id. Returns 0, which no transaction has, for a malformed id.</summary>
     public static long Read(TypedValue id) =>
         id is { IsBinary: true, Data.Length: sizeof(long) } ? BinaryPrimitives.ReadInt64BigEndian(id.Data.Span) : 0;
 

@@ -165,6 +165,7 @@ internal sealed class RestorePlanner(BackupContext node, MetadataImage image, To
         return plan.Report.Items[^1];
     }
 
+    /// <summary>Plans the restore of one topic under the given name.</summary>
     /// <param name="dueTopic">For the exchange topic of a delay queue, the name with which its target is restored.</param>
     private PlannedTopic? PlanTopic(SavedTopic topic, string name, BackupResponse.RestoreItem item, Uuid? queueId, string? dueTopic = null)
     {

@@ -12,14 +12,15 @@ internal sealed class BackupEpoch(BackupContext node, BackupWriter writer, strin
     /// <summary>The epoch numbers reserved per metadata offset, for a coordinator whose writes fail repeatedly.</summary>
     private const int EpochsPerOffset = 1_000;
 
-    /// <summary>A larger difference between the wall clock and the monotonic clock counts as a clock jump.</summary>
+    /// <summary>The difference between the wall clock and the monotonic clock above which a clock jump is assumed.</summary>
     private const int ClockStepMinMs = 1_000;
 
     /// <summary>The number of restore points that one listing request returns. Each round pays for about one request.</summary>
     private const int NamesPerListing = 1_000;
 
     /// <summary>
-    /// Clones that start together choose the same epoch number. A random first round below this limit gives their objects different names.
+    /// The upper bound of the random first round number. Clones that start together choose the same epoch, so their object names must
+    /// differ by round.
     /// </summary>
     private const int FirstRoundMax = 50_000_000;
 

@@ -279,7 +279,9 @@ internal sealed class BackupMaintenance(BackupContext node, Pacer pacer, Func<lo
     {
         public sealed record Succeeding : WriteState;
 
-        /// <summary>The rounds before this one had failed by this monotonic time.</summary>
+        /// <summary>
+        /// The state in which writes fail: all rounds before <c>Round</c> had failed by the monotonic time <c>SinceMs</c>.
+        /// </summary>
         public sealed record Stalled(RoundId Round, long SinceMs) : WriteState;
     }
 

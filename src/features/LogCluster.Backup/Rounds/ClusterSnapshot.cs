@@ -30,7 +30,9 @@ internal sealed class ClusterSnapshot(BackupContext node, StepSender steps, Comm
     private readonly Dictionary<Uuid, SavedTopic> _previous = previous.Topics.ToDictionary(topic => topic.Id);
     private readonly RestorePoint _point = new() { TimeMs = timeMs, CompleteMs = previous.CompleteMs };
 
-    /// <summary>Both marks must select the same topics, even if the patterns change between them.</summary>
+    /// <summary>
+    /// The configuration at the start of the round. Both marks must select the same topics, even if the patterns change between them.
+    /// </summary>
     private readonly NodeConfig _config = node.Config;
     private bool _hasProgress;
 

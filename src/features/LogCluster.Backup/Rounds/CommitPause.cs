@@ -10,7 +10,7 @@ internal sealed class CommitPause(BackupContext node, StepSender steps)
 {
     private const int LeaseMsMin = 1_000;
 
-    /// <summary>Grows with the duration of the last pause, so a very large or slow cluster still gets restore points.</summary>
+    /// <summary>The lease duration. It grows with the last pause, so a very large or slow cluster still gets restore points.</summary>
     private int _leaseMs = LeaseMsMin;
 
     /// <summary>

@@ -9,6 +9,7 @@ internal sealed class PointChanges(RestorePoint previous, RestorePoint next)
     private readonly Definitions _before = Definitions.Of(previous);
     private readonly Definitions _after = Definitions.Of(next);
 
+    /// <summary>Records the deletions and losses in the new restore point.</summary>
     /// <param name="oldestMs">Entries for earlier restore points are dropped.</param>
     /// <param name="steadyMs">The steady time of the new restore point.</param>
     /// <param name="keepMs">A reference to another backup is dropped at this age.</param>

@@ -8,7 +8,7 @@ internal sealed class ExtentRestorer(BackupContext node)
 {
     private const int SpaceCheckBytes = 1 << 20;
 
-    /// <summary>A step returns its progress after this time, so a slow store does not cause RPC timeouts.</summary>
+    /// <summary>The time after which a step returns its progress, so that a slow store causes no RPC timeout.</summary>
     private static readonly TimeSpan StepTimeMax = TimeSpan.FromSeconds(5);
 
     /// <summary>Appends the extents that continue each log. A partition stops at its first damaged extent.</summary>

@@ -22,8 +22,8 @@ internal sealed class LogMarks(BackupContext node)
         );
 
     /// <summary>
-    /// Whether the log may have lost a tombstone or a marker from this offset on since the mark, whose records the backup has already. Each
-    /// compaction raises the compacted offset, and each replica compacts by itself.
+    /// Returns whether compaction since the mark may have removed a tombstone or marker, from this offset on, for records already backed
+    /// up. Each compaction raises the compacted offset, and each replica compacts by itself.
     /// </summary>
     public static bool IsCompactedSince(SavedPartition saved, Partition replica, long offset) =>
         replica.Log.CompactedOffset is { } compacted

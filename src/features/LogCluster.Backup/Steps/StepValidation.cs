@@ -3,7 +3,7 @@ namespace LogCluster.Backup.Steps;
 /// <summary>Checks what the backup steps assume of their requests. Without an authorizer, any client can send them.</summary>
 internal static class StepValidation
 {
-    /// <summary>Several times the pack size that the backup coordinator requests.</summary>
+    /// <summary>The largest accepted pack size: several times what the backup coordinator requests.</summary>
     private const int PackBytesLimit = 32 << 20;
 
     /// <summary>Returns why a request is invalid, or null.</summary>

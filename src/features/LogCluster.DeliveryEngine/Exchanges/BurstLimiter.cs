@@ -3,15 +3,15 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Keeps the steps of bursts small. A due message is a dozen objects until it has arrived, and each collection meanwhile stops the whole
-/// node to move them. So the exchanges of a node that are behind their schedules divide one number of messages for a turn. Thread-safe.
+/// Limits how many due messages exchanges route per turn during a burst. Each in-flight message is a dozen objects, which every garbage
+/// collection must move while the node is paused. All exchanges that are behind schedule therefore share one limit. Thread-safe.
 /// </summary>
 public sealed class BurstLimiter
 {
-    /// <summary>Fewer would not be worth the commit of a turn.</summary>
+    /// <summary>The minimum number of messages per turn. Fewer would not justify the turn's commit.</summary>
     private const int MessagesMin = 16;
 
-    /// <summary>A slow target holds up a step for no longer.</summary>
+    /// <summary>The longest time that a slow target can delay the next step of a burst.</summary>
     public static readonly TimeSpan PauseMax = TimeSpan.FromMilliseconds(3);
 
     private int _behindCount;

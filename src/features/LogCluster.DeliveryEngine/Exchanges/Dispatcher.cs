@@ -62,7 +62,9 @@ internal sealed class Dispatcher
 
     private ExchangeState State => _exchange.State;
 
-    /// <summary>Takes the next record of the exchange's log. False if the turn is full, and the record has to be offered again.</summary>
+    /// <summary>
+    /// Processes the next record of the exchange's log. Returns false if the turn is full, and the caller must retry the record.
+    /// </summary>
     public bool TryAccept(ExchangeMessage message, long appendedMs)
     {
         _lastAppendMs = appendedMs;
@@ -103,7 +105,7 @@ internal sealed class Dispatcher
         return true;
     }
 
-    /// <summary>Moves on some of the messages whose time has come.</summary>
+    /// <summary>Removes up to <c>countMax</c> due messages from the schedule, and processes them.</summary>
     public void FireDue(long horizonMs, int countMax)
     {
         if (State.Abandoned > 0 && Settings.DeadLetterTopic is not null)
@@ -119,7 +121,9 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Each occurrence counts as a write of the message's author to the exchange, for its permissions and for its quota.</summary>
+    /// <summary>
+    /// Routes and reschedules a cron message. Each occurrence counts as its author's write to the exchange, for permissions and quotas.
+    /// </summary>
     private void Repeat(ExchangeMessage message, string cron)
     {
         var author = _exchange.SenderOf(message.Author());
@@ -145,7 +149,7 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Gives unroutable messages another chance after the routes have changed. False when none is left to try.</summary>
+    /// <summary>Retries unroutable messages after the routes have changed. Returns false when none is left to retry.</summary>
     public bool Reroute()
     {
         if (State.RoutesHash != _exchange.Instructions.Router.Hash)
@@ -203,7 +207,7 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>A relay never enters the schedule, and is never relayed again.</summary>
+    /// <summary>Processes a record relayed from another partition. A relay never enters the schedule, and is never relayed again.</summary>
     private bool TryAcceptRelayed(ExchangeMessage relay, ExchangeAction action, long appendedMs)
     {
         if (action is ExchangeAction.Cancel or ExchangeAction.Commit or ExchangeAction.Rollback)
@@ -303,7 +307,8 @@ internal sealed class Dispatcher
     }
 
     /// <summary>
-    /// The cancellation of the original may be on its way from another partition. Then this is a resend, and no duplicate.
+    /// Stores a duplicate with its pending original. If another partition is relaying the original's cancellation, the duplicate is really
+    /// a resend.
     /// </summary>
     private void KeepWithOriginal(ExchangeMessage duplicate, Sighting seen)
     {
@@ -372,7 +377,10 @@ internal sealed class Dispatcher
         }
     }
 
-    /// <summary>Asks the producer to decide. Without a dead-letter topic the message stays, so a late commit finds it.</summary>
+    /// <summary>
+    /// Sends a check-back, which asks the producer to commit or roll back a prepared message. Without a dead-letter topic the message
+    /// stays, so a late commit finds it.
+    /// </summary>
     private void CheckBack(ExchangeMessage message)
     {
         if (message.State() != MessageState.Abandoned && message.Checks < Settings.CheckAttempts && Settings.CheckTopic is { } topic)
@@ -389,7 +397,7 @@ internal sealed class Dispatcher
     }
 }
 
-/// <summary>The last message with an identity that a partition has let pass.</summary>
+/// <summary>The deduplication entry for the last message that a partition accepted with a given identity.</summary>
 /// <param name="DueMs">
 /// The sighting stays for a window beyond this time, because duplicates from other partitions arrive when they are due.
 /// </param>
@@ -397,7 +405,7 @@ internal sealed class Dispatcher
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct Sighting(long AppendedMs, long DueMs, int RelayedFrom)
 {
-    /// <summary>Three numbers of eight bytes; only the first if the others add nothing.</summary>
+    /// <summary>Encodes the entry as three 8-byte numbers, or only the first if the others are redundant.</summary>
     public byte[] Encode() =>
         DueMs == AppendedMs && RelayedFrom < 0
             ? MessageIds.EncodeTime(AppendedMs)
@@ -416,7 +424,7 @@ internal interface IOutboxes
 {
     void Add(ExchangeMessage message, params ReadOnlySpan<string> topics);
 
-    /// <summary>Makes a dead letter; false without a topic for it.</summary>
+    /// <summary>Dead-letters a message. Returns false if there is no dead-letter topic for it.</summary>
     /// <param name="topic">Where a redrive will send it.</param>
     bool TryDeadLetter(ExchangeMessage message, string topic, string reason);
 }

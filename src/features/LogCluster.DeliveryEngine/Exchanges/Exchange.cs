@@ -29,12 +29,12 @@ internal sealed class Exchange
     /// <summary>Limits the search for pending messages among cancelled ones.</summary>
     private const int ListedEntriesMax = 200_000;
 
-    /// <summary>Tables and log reads of small messages stay below this size.</summary>
+    /// <summary>The table or read size that requires a large turn. Tables and log reads of small messages stay below this size.</summary>
     private const int LargeBytesMin = 4 << 20;
 
     private static int PendingPageBytes => Knob.Of(128 << 10);
 
-    /// <summary>Its log has the records of producers, and the store between them.</summary>
+    /// <summary>The partition whose log contains the producers' records, interleaved with the store.</summary>
     private readonly Partition _partition;
 
     /// <summary>The parts of the node that all exchanges share.</summary>
@@ -58,21 +58,22 @@ internal sealed class Exchange
     /// <summary>Copies the ranges of <c>exchange.source</c>; null without that setting.</summary>
     private readonly SourceReader? _source;
 
-    /// <summary>Its part of the budget of the node, apart from shipments.</summary>
+    /// <summary>The exchange's charge against the node's memory budget, excluding shipments.</summary>
     private readonly MemoryCharge _memory;
 
     /// <summary>The timestamp of the last batch that was read.</summary>
     private long _readUpToMs;
 
-    /// <summary>The last turn has left messages that were due.</summary>
+    /// <summary>Whether the last turn left due messages unprocessed.</summary>
     private bool _isBehind;
 
     /// <summary>When due messages last left the schedule, on the monotonic clock.</summary>
     private long _firedAt;
 
-    /// <summary>The last log read of this turn returned a large batch.</summary>
+    /// <summary>Whether the last log read of this turn returned a large batch.</summary>
     private bool _isAtLargeBatch;
 
+    /// <summary>Creates the exchange from a loaded store.</summary>
     /// <param name="wake">Asks for another turn. Thread-safe.</param>
     public Exchange(Partition partition, LogStore store, InstructionReader instructions, ExchangeServices services, Action wake)
     {
@@ -110,10 +111,10 @@ internal sealed class Exchange
     /// <summary>When the next message is due; <see cref="long.MaxValue"/> if only new records can bring work.</summary>
     public long NextDueMs => State.Position < _partition.HighWatermark.Current ? long.MaxValue : _schedule.NextMs;
 
-    /// <summary>Messages are on their way to their targets, or still to be copied from the source.</summary>
+    /// <summary>Whether messages are in flight to their targets, or remain to be copied from the source.</summary>
     public bool IsShipping => State.Outboxes.Count > 0 || _source?.LeftCount > 0;
 
-    /// <summary>The number of offsets that it could read now.</summary>
+    /// <summary>The number of readable offsets that the exchange has not read yet.</summary>
     public long UnreadCount => Math.Max(0, _partition.LastStableOffset - State.Position);
 
     /// <summary>The next offset to read.</summary>
@@ -121,7 +122,7 @@ internal sealed class Exchange
 
     private ExchangeState State => _context.State;
 
-    /// <summary>Grows only when somebody else appends to the log.</summary>
+    /// <summary>The number of offsets that this store instance did not append. It grows only with other writers' appends.</summary>
     private long ForeignCount => _partition.Log.LogEndOffset - Store.Blobs.AppendedCount;
 
     /// <summary>Runs one turn with these settings. False if there was nothing to do.</summary>
@@ -175,7 +176,9 @@ internal sealed class Exchange
         return TimeSpan.FromMilliseconds(steps == 0 ? 0 : _services.Throttle.Charge(Tenants.Of(topic) ?? topic, steps));
     }
 
-    /// <summary>The next step of a burst waits a moment for the shipments of the last one. But it keeps up with producers.</summary>
+    /// <summary>
+    /// Processes due messages. During a burst, it waits briefly for the previous step's shipments, but always keeps up with producers.
+    /// </summary>
     private void FireDue(long horizonMs, long readCount)
     {
         var awaitsShippers = _isBehind && readCount == 0 && State.Outboxes.Count > 0 && _steps.IsEmpty;
@@ -202,7 +205,7 @@ internal sealed class Exchange
     /// <summary>Lets the planned shipments leave. Call it only when the last turn is replicated.</summary>
     public void OnReplicated() => _steps.OnReplicated(_steps.RunCount);
 
-    /// <summary>Ends its shippers, and returns its memory. Call it in a turn.</summary>
+    /// <summary>Stops the exchange's shippers, and releases its memory. Call it in a turn.</summary>
     public void Close()
     {
         _steps.Close();
@@ -308,7 +311,9 @@ internal sealed class Exchange
         static string? Shorten(ReadOnlyMemory<byte>? bytes) => ExchangeMessages.TextOf(bytes) is { } text ? Excerpt.Of(text) : null;
     }
 
-    /// <summary>Hands new records to the dispatcher. True only for a producer's record, or each commit would cause another one.</summary>
+    /// <summary>
+    /// Passes new records to the dispatcher. Returns true only for producer records; otherwise each commit would trigger another.
+    /// </summary>
     private bool ReadSome()
     {
         var hasRead = false;
@@ -376,7 +381,7 @@ internal sealed class Exchange
             : throw new IOException($"the record at offset {State.Position} cannot be read: {records.Fault.Describe()}");
     }
 
-    /// <summary>Continues with the messages that an incomplete store still has.</summary>
+    /// <summary>Recounts the messages that remain in an incomplete store.</summary>
     private void Recount()
     {
         _schedule.Recount();

@@ -31,7 +31,7 @@ internal sealed class ExchangeContext(
 
     private static int StepBytesMin => Knob.Of(16 << 10, min: 256);
 
-    /// <summary>A turn stops reading when it has changed so much, so other work gets the thread.</summary>
+    /// <summary>The changed bytes after which a turn stops reading, so that other work gets the thread.</summary>
     public static int TurnBytes => Knob.Of(512 << 10, min: 256);
 
     public TopicPartition Id => id;
@@ -40,10 +40,10 @@ internal sealed class ExchangeContext(
 
     public ExchangeState State { get; } = VersionPrefix.Decode<ExchangeState>(store.LoadedState) ?? new();
 
-    /// <summary>The state has changed in this turn. The store notices changes of its trees by itself.</summary>
+    /// <summary>Whether the exchange state has changed in this turn. The store notices changes of its trees by itself.</summary>
     public bool MustCommit { get; set; }
 
-    /// <summary>Has the settings of the exchange. Each turn begins with the newest ones.</summary>
+    /// <summary>The instruction reader with the exchange's settings, which is refreshed at the start of each turn.</summary>
     public InstructionReader Instructions { get; set; } = instructions;
 
     /// <summary>The ranges of another topic that the exchange copies; null without any. This setting cannot change.</summary>
@@ -53,7 +53,7 @@ internal sealed class ExchangeContext(
 
     public ExchangeMetrics? Metrics { get; init; }
 
-    /// <summary>Judges the authors of cron messages; null lets all pass.</summary>
+    /// <summary>Authorizes the authors of cron messages; null allows all authors.</summary>
     public OwnerGuard? Owners { get; init; }
 
     public long WallClockMs => time.WallClockMs();
@@ -67,7 +67,7 @@ internal sealed class ExchangeContext(
     /// <summary>The costly routing of this turn; see <see cref="RoutingWork.ChargedSteps"/>.</summary>
     public long ChargedSteps { get; set; }
 
-    /// <summary>The turn has changed or routed so much that it reads no further record.</summary>
+    /// <summary>Whether the turn has reached its change or routing limit, and so reads no further record.</summary>
     public bool IsTurnFull => Store.UncommittedBytes >= StepBytes || ChargedSteps >= TurnSteps;
 
     public Sender? SenderOf(Caller? owner) => Sender.Of(owner, $"exchange {Id.Topic}");
@@ -111,7 +111,9 @@ public sealed record ExchangeServices(
     /// <summary>The number of partitions of exchanges that this node leads.</summary>
     public int LedCount { get; set; }
 
-    /// <summary>The memory for the recent changes of one store. Stores divide half of the budget, and give way when it runs low.</summary>
+    /// <summary>
+    /// Returns the memory limit for one store's recent changes. Stores share half of the budget, and get less when it runs low.
+    /// </summary>
     public long StoreBytesMaxIn(MemoryBudget share) => Math.Min(share.FreeBytes, share.LimitBytes / Math.Max(1, LedCount)) / 2;
 
     public TimeProvider Time => Runtime.Time;

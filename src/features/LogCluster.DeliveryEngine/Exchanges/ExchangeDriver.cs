@@ -19,11 +19,13 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
 {
     private const int CatchUpTicksMax = 10;
 
-    /// <summary>Messages with shorter delays leave from memory, without being written as tables.</summary>
+    /// <summary>
+    /// The idle time after which memtables are flushed. Messages with shorter delays leave from memory, without being written as tables.
+    /// </summary>
     private static readonly TimeSpan FreeMemoryAfter = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan SleepMax = TimeSpan.FromDays(1);
 
-    /// <summary>A busy exchange publishes its report so often, and looks whether an obstacle has gone.</summary>
+    /// <summary>The interval at which a busy exchange publishes its report and rechecks blocked work.</summary>
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 
     private readonly AsyncLock _turn = new();
@@ -51,13 +53,13 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
     public long LateMs =>
         _lastReport.LateMs + (_lastReport.Undelivered > 0 ? (long)services.Time.GetElapsedTime(_reportedAt).TotalMilliseconds : 0);
 
-    /// <summary>An upper estimate of the messages in its store, after the last turn.</summary>
+    /// <summary>An upper estimate of the size of the stored messages after the last turn, in bytes.</summary>
     public long PendingBytes => Volatile.Read(ref _pendingBytes);
 
     private InstructionReader Instructions =>
         InstructionReader.Of(partition.Settings) ?? throw new IOException("the topic is not an exchange");
 
-    /// <summary>True a few megabytes before producers are refused. Retention then waits for no interval.</summary>
+    /// <summary>Whether the disk is within a few megabytes of rejecting producers. Retention then runs immediately.</summary>
     private bool IsDiskFull => !services.Directories.Of(partition.Log).HasFreeSpace;
 
     private bool IsLeading => !_watch.IsClosed && partition.Producing.CanAppendAs(epoch);
@@ -232,7 +234,10 @@ public sealed partial class ExchangeDriver(Partition partition, LeaderEpoch epoc
         return report;
     }
 
-    /// <summary>Replicas with full disks leave the ISR, and come back only when the leader has deleted records.</summary>
+    /// <summary>
+    /// Applies retention while too few replicas are in sync. Replicas with full disks leave the ISR, and come back only when the leader has
+    /// deleted records.
+    /// </summary>
     private void CleanWithoutReplicas()
     {
         if (partition.Producing.HasEnoughInSync)

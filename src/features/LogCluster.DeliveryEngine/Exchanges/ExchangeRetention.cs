@@ -7,13 +7,13 @@ using LogCluster.Replication.InSync;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Applies retention to all records of an exchange that are neither unread nor pending. The tables of the store hold it back, so it has
-/// them copied to the end of the log: when it must, and in advance when that is cheap. So an exchange that cannot write, for lack of
-/// space or of replicas, can still be emptied. Throws <see cref="IOException"/>. Not thread-safe.
+/// Applies retention to exchange records that are neither unread nor pending. Store tables block retention, so they are copied to the log
+/// end when necessary, or earlier if that is cheap. An exchange that lacks the space or replicas to write can therefore still be emptied.
+/// Throws <see cref="IOException"/>. Not thread-safe.
 /// </summary>
 internal sealed class ExchangeRetention(Partition partition, LogStore store, ExchangeState state, ExchangeServices services)
 {
-    /// <summary>A copy in advance must release so many times its size.</summary>
+    /// <summary>The minimum ratio of released bytes to copied bytes that justifies copying tables early.</summary>
     private const int ReleasedFactorMin = 8;
 
     /// <summary>The removed messages that the running rewrite drops. They count until it ends, because a crash may come first.</summary>
@@ -22,14 +22,14 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
     /// <summary>The active segment at the last call of <see cref="FollowRoll"/>.</summary>
     private long _activeBaseOffset;
 
-    /// <summary>Unread records keep retention from deleting even the first segment.</summary>
+    /// <summary>Whether unread records prevent retention from deleting even the first segment.</summary>
     public bool WaitsForReading => partition.Log.View.EndOffsetOf(0) > state.Position && FirstRetainedOffset > state.Position;
 
     private long FirstRetainedOffset => FirstRetainedOffsetOf(partition, services);
 
     /// <summary>
-    /// The topic belongs to a delayed exchange of AMQP, and its disk is short of space. No user has chosen its retention, so that ends now
-    /// for all sealed segments.
+    /// Returns whether all sealed segments expire now, because an AMQP delayed exchange is short of disk space. No user has chosen that
+    /// topic's retention.
     /// </summary>
     public static bool EndsEarly(Partition partition, ExchangeServices services) =>
         QueueResources.QueueIdOf(ConfigResource.Topic(partition.TopicPartition.Topic), services.Replication.Image) is not null
@@ -52,7 +52,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
         return Math.Min(committed.NeededFromOffset, VersionPrefix.Decode<ExchangeState>(committed.LoadedState)?.Position ?? 0);
     }
 
-    /// <summary>Call it only when the last turn is replicated.</summary>
+    /// <summary>Deletes the expired records that the exchange no longer needs. Call it only when the last turn is replicated.</summary>
     public void DeleteOldRecords()
     {
         var log = partition.Log;
@@ -69,7 +69,7 @@ internal sealed class ExchangeRetention(Partition partition, LogStore store, Exc
         RewriteBelow(retainedFrom);
     }
 
-    /// <summary>Has a small store move along into each new segment. Call it before a commit.</summary>
+    /// <summary>Schedules a rewrite of a small store into each new segment. Call it before a commit.</summary>
     public void FollowRoll()
     {
         var view = partition.Log.View;

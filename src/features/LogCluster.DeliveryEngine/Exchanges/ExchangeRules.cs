@@ -11,19 +11,23 @@ public class ExchangeRules : StoreRules
 {
     public static readonly ExchangeRules Default = new();
 
-    /// <summary>Unread records may cancel a message, so the time of an exchange stands at the last record that it has read.</summary>
+    /// <summary>
+    /// Returns the time up to which messages may fire. It stops at the last record read, because unread records may cancel a message.
+    /// </summary>
     public virtual long HorizonMs(long wallClockMs, long readUpToMs) => Math.Min(wallClockMs, readUpToMs);
 
-    /// <summary>The records of an aborted transaction never arrive.</summary>
+    /// <summary>Whether the exchange skips the records of aborted transactions.</summary>
     public virtual bool SkipsAborted => true;
 
     public virtual bool IsDuplicate(long ageMs, long windowMs) => ageMs < windowMs;
 
-    /// <summary>A shipment leaves only when every successor will know of it.</summary>
+    /// <summary>Whether a shipment is sent only after its plan is replicated, so that every later leader knows it.</summary>
     public virtual bool WaitsForCommit => true;
 
     public ShippingRules Shipping { get; init; } = ShippingRules.Default;
 
-    /// <summary>Retention must spare the tables and roots that the store still needs.</summary>
+    /// <summary>
+    /// Returns the offset below which records may be deleted. Retention must spare the tables and roots that the store still needs.
+    /// </summary>
     public virtual long DeletableBelow(long retainedFrom, long neededFrom) => Math.Min(retainedFrom, neededFrom);
 }

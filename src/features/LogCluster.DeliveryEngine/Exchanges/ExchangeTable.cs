@@ -6,7 +6,7 @@ using LogCluster.Replication.InSync;
 
 namespace LogCluster.DeliveryEngine.Exchanges;
 
-/// <summary>Has an <see cref="ExchangeDriver"/> for each partition of an exchange that this node leads. Thread-safe.</summary>
+/// <summary>Runs an <see cref="ExchangeDriver"/> for each exchange partition that this node leads. Thread-safe.</summary>
 public sealed class ExchangeTable(NodeId self, PartitionTable partitions, ExchangeServices services)
 {
     private static readonly TimeSpan WatchInterval = TimeSpan.FromMilliseconds(500);
@@ -66,7 +66,7 @@ public sealed class ExchangeTable(NodeId self, PartitionTable partitions, Exchan
             await run;
     }
 
-    /// <summary>Looks for steps of the wall clock on behalf of all exchanges, so that they can sleep.</summary>
+    /// <summary>Detects wall clock jumps for all exchanges, so that idle exchanges can sleep.</summary>
     private async Task WatchAsync()
     {
         var wallClock = new WallClockWatch(services.Time);

@@ -1,8 +1,8 @@
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// Lets the large messages of all exchanges of a node leave a few at a time, while memory is short. Each holds a ticket during its first
-/// attempt. Tickets expire, so a slow target holds up the others only for a moment. Thread-safe.
+/// Limits how many large messages a node's exchanges send concurrently while memory is short. Each holds a ticket during its first attempt.
+/// Tickets expire, so a slow target holds up the others only for a moment. Thread-safe.
 /// </summary>
 /// <param name="bytesMax">For all tickets together. The last one may exceed it.</param>
 internal sealed class LargeShipments(long bytesMax, TimeProvider time)
@@ -25,7 +25,7 @@ internal sealed class LargeShipments(long bytesMax, TimeProvider time)
         }
     }
 
-    /// <summary>Returns the ticket of an outbox, if it has one.</summary>
+    /// <summary>Releases the ticket of an outbox, if it has one.</summary>
     public void End(Outbox holder)
     {
         lock (_lock)

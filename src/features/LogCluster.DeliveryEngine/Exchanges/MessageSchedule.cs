@@ -24,10 +24,10 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <summary>Holds the messages. Their offsets make the keys unique, and keep those of one time in order.</summary>
     private readonly SortedTree _byTime = store.Tree("time");
 
-    /// <summary>An index of that tree. Two ids may have one hash, so a search compares the ids, too.</summary>
+    /// <summary>Indexes the scheduled messages by id hash. Two ids may have one hash, so a search compares the ids, too.</summary>
     private readonly SortedTree _byId = store.Tree("id", isHashed: true);
 
-    /// <summary><see cref="TakeAbandoned"/> continues here, so it passes each tombstone once.</summary>
+    /// <summary>The offset at which <see cref="TakeAbandoned"/> resumes, so that it scans each tombstone only once.</summary>
     private long _abandonedFromOffset;
 
     /// <summary>The earliest time in the schedule, which may be that of a cancelled message.</summary>
@@ -39,6 +39,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
     /// <inheritdoc cref="SortedTree.PagesBelow"/>
     public IEnumerable<List<StoreEntry>> Pages(int pageBytes) => _byTime.PagesBelow(StoreKey.Max, pageBytes);
 
+    /// <summary>Adds a message to the schedule.</summary>
     /// <param name="atMs">The time of its delivery, or of its next check-back.</param>
     public void Add(ExchangeMessage message, long atMs)
     {
@@ -68,7 +69,9 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         Forget(scheduled.Message);
     }
 
-    /// <summary>Removes and returns the first messages whose time has come: about so many bytes, or one message.</summary>
+    /// <summary>
+    /// Removes and returns the earliest due messages, up to about <c>bytesMax</c>. A single message may exceed that limit.
+    /// </summary>
     public List<ExchangeMessage> TakeDue(long wallClockMs, int countMax, int bytesMax)
     {
         var due = StoreEntry.Split(_byTime.Through(new(wallClockMs, long.MaxValue)).Take(countMax), bytesMax).FirstOrDefault([]);
@@ -79,7 +82,7 @@ internal sealed class MessageSchedule(LogStore store, ExchangeState state)
         return messages;
     }
 
-    /// <summary>Removes and returns some of the abandoned messages: about so many bytes, or one message.</summary>
+    /// <summary>Removes and returns abandoned messages, up to about <c>bytesMax</c>. A single message may exceed that limit.</summary>
     public List<ExchangeMessage> TakeAbandoned(int bytesMax)
     {
         var abandoned = _byTime

@@ -14,8 +14,8 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Exchanges;
 
 /// <summary>
-/// The due messages for one target topic, in order, as the source of a <see cref="Shipper"/>. That runs as long as the outbox has messages.
-/// A shipment is always the first messages, so the state stores only their number and how they are partitioned. Used inside turns only.
+/// Queues the due messages for one target topic, in order, for a <see cref="Shipper"/> that runs until the outbox is empty. A shipment
+/// always contains the first messages, so the state stores only their count and partitioning. Used inside turns only.
 /// <para>
 /// A message that the target refuses becomes a dead letter, or else the outbox waits, which keeps the order. Dead letters have no order: a
 /// refused one waits in a second outbox for the same topic, its siding. While the owner of the target lacks a permission, all wait.
@@ -24,13 +24,13 @@ namespace LogCluster.DeliveryEngine.Exchanges;
 internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeState.Outbox stored, ExchangeServices services)
     : IShipmentSource
 {
-    /// <summary>Ends the stored name of a siding. No topic has this character.</summary>
+    /// <summary>The name suffix of a siding, the outbox for rejected dead letters. No topic name contains this character.</summary>
     private const char SidingMark = '#';
 
     /// <summary>The memory of a message in a shipment, beside its bytes there and in its batch.</summary>
     private const int DeliveryBytes = 600;
 
-    /// <summary>A shipment of this memory never waits for the budget.</summary>
+    /// <summary>The shipment size that is always allowed without waiting for the memory budget.</summary>
     private const int MemoryBytesMin = 16 << 10;
 
     private static readonly TimeSpan MemoryPause = TimeSpan.FromMilliseconds(20);
@@ -49,10 +49,12 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private long _targetImageOffset = -1;
     private int _shipmentCount;
 
-    /// <summary>The first message, if the target has just refused it alone, although its settings here allow it.</summary>
+    /// <summary>The first message, if the target just rejected it individually although the locally known settings allow it.</summary>
     private (OutgoingRecord Record, WaitReason Reason)? _refused;
 
-    /// <summary>Why <see cref="_target"/> cannot take the first message. So one that waits is neither kept nor read again.</summary>
+    /// <summary>
+    /// Why <see cref="_target"/> cannot accept the first message. Caching the reason avoids retaining or rereading that message.
+    /// </summary>
     private (InstructionReader Settings, WaitReason Reason)? _obstacle;
 
     /// <summary>The memory that the first message waits for; 0 if it does not.</summary>
@@ -80,7 +82,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     public Sender? Owner => exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(Topic) ?? Caller.TryParse(stored.Owner));
 
     /// <summary>
-    /// The target is the exchange itself; see <see cref="CrossPartitionRecords"/>. A refused relay holds up no other one.
+    /// Whether the target is the exchange itself; see <see cref="CrossPartitionRecords"/>. A rejected relay blocks no other relay.
     /// </summary>
     private bool IsCrossPartition => Topic == exchange.Id.Topic;
 
@@ -98,7 +100,7 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
             StartShipping();
     }
 
-    /// <summary>Stores the owner with the messages. Otherwise it could free them from its permissions by removing their binding.</summary>
+    /// <summary>Stores the owner with the messages. Otherwise the owner could bypass permission checks by removing their binding.</summary>
     public void NoteOwner() => stored.Owner = $"{Owner?.Caller}";
 
     public void StartShipping()
@@ -147,8 +149,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     }
 
     /// <summary>
-    /// Takes the first messages that the target treats alike. If it accepts them, they are the next shipment. If it would refuse them, they
-    /// become dead letters without an attempt, so they take no others with them. Without a dead-letter topic the whole outbox waits.
+    /// Plans the next shipment from the leading messages that the target accepts. Leading messages that it would reject are dead-lettered
+    /// unsent, so they cannot fail other messages. Without a dead-letter topic, the whole outbox waits.
     /// </summary>
     public Shipment? Plan(int recordsMax)
     {
@@ -259,8 +261,8 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     }
 
     /// <summary>
-    /// Whether a message may leave now. A shipment keeps its memory until it has arrived. So the second half of the budget is only for
-    /// targets that can take it.
+    /// Returns whether there is memory to send a message now. A shipment holds memory until delivery, so half of the budget is reserved for
+    /// writable targets.
     /// </summary>
     private bool TryAfford(long bytes)
     {
@@ -317,7 +319,9 @@ internal sealed class Outbox(ExchangeContext exchange, Outboxes all, ExchangeSta
     private bool IsDeadLetter(ExchangeMessage message) =>
         Topic == exchange.Instructions.Settings.DeadLetterTopic && message.Find(QueueHeaders.DeadTopic) is not null;
 
-    /// <summary>Depends only on the stored shipment, so that a new leader makes the same batches.</summary>
+    /// <summary>
+    /// Returns a delivery's target partition. It depends only on the stored shipment, so a new leader builds the same batches.
+    /// </summary>
     private int PartitionOf(Delivery delivery) =>
         delivery.Message.Key is { } key ? Partitioner.ForKey(key.Span, stored.InFlight!.PartitionCount)
         : delivery.Message.IsCopy ? (int)(delivery.Message.Offset % stored.InFlight!.PartitionCount)

@@ -16,7 +16,7 @@ internal sealed class Outboxes : IOutboxes
     private readonly ExchangeServices _services;
     private readonly SortedDictionary<string, Outbox> _byTopic = new(StringComparer.Ordinal);
 
-    /// <summary>The targets of the last message, which the next one mostly has too.</summary>
+    /// <summary>The cached targets of the last message, which the next message usually shares.</summary>
     private (string[] Topics, Outbox[] Outboxes, SortedTree[] Queues) _last = ([], [], []);
 
     public Outboxes(ExchangeContext exchange, TurnSteps steps, ExchangeServices services)
@@ -37,7 +37,7 @@ internal sealed class Outboxes : IOutboxes
     /// <summary>The memory for the next shipment: all outboxes together take at most a part of what is free.</summary>
     public long ShipmentMemoryBytes => _exchange.Memory.FreeBytes / (8 + (2 * _byTopic.Count));
 
-    /// <summary>Gets a due message that the exchange's other partition does not take, to route it from here.</summary>
+    /// <summary>The callback that routes a due message locally after another partition of the exchange has rejected it.</summary>
     public required Action<ExchangeMessage> RelayRefused { get; init; }
 
     /// <summary>The outboxes that hold messages.</summary>
@@ -61,7 +61,7 @@ internal sealed class Outboxes : IOutboxes
             outbox.OnAdded();
     }
 
-    /// <summary>Returns the memory of the shipments. Call it after closing the steps.</summary>
+    /// <summary>Releases the memory of the shipments. Call it after closing the steps.</summary>
     public void Close()
     {
         Shipments.Set(0);

@@ -52,7 +52,10 @@ internal sealed class SourceReader(ExchangeContext exchange, Dispatcher dispatch
         return State.SourcePosition != position;
     }
 
-    /// <summary>Without READ the position stays, so the copying continues from there when the permission is back.</summary>
+    /// <summary>
+    /// Starts a fetch if the owner may read the source. Otherwise the position is retained, and copying resumes when the permission
+    /// returns.
+    /// </summary>
     private void FetchIfAllowed()
     {
         var owner = exchange.SenderOf(exchange.Instructions.Owners.GetValueOrDefault(_source.Topic));

@@ -5,7 +5,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <summary>Says whether a member accepts, releases or rejects a range of offsets: one type for all of them, or one for each.</summary>
 public sealed record Acknowledgement(long First, long Last, List<sbyte> Types)
 {
-    /// <summary>Limits the work of one request. It is far more than a member can hold.</summary>
+    /// <summary>The maximum number of offsets in one request, which bounds its work. A member can hold far fewer.</summary>
     private const int OffsetsMax = 1 << 16;
 
     public static Acknowledgement From(Shared.AcknowledgementBatch batch) =>

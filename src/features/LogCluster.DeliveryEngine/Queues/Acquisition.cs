@@ -19,13 +19,20 @@ public sealed class Acquisition(string memberId, long endMs) : Holder
 
     public bool IsLastAttempt { get; set; }
 
-    /// <summary>A former leader granted the lock. Its member may fetch the records again, because clients drop their statuses.</summary>
+    /// <summary>
+    /// Whether a former leader granted the lock. The member may fetch the records again, because clients drop their pending
+    /// acknowledgements.
+    /// </summary>
     public bool IsInherited { get; set; }
 
-    /// <summary>The member had these records from a former leader, so it may work on them even if this response fails.</summary>
+    /// <summary>
+    /// Whether the member received these records from a former leader, and so may process them even if this response fails.
+    /// </summary>
     public bool RepeatsInherited { get; set; }
 
-    /// <summary>The broker may have kept the member from acknowledging in time, so the end of the lock uses no attempt.</summary>
+    /// <summary>
+    /// Whether the lock expires without counting a delivery attempt, because the broker may have delayed the member's acknowledgement.
+    /// </summary>
     public bool IsExcused { get; set; }
 
     /// <summary>The acquired offsets, as a response lists them.</summary>

@@ -8,7 +8,9 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 internal sealed class AvailableRecords(int priorityMax)
 {
-    /// <summary>No offset reaches this bit, so a priority above it outweighs every offset.</summary>
+    /// <summary>
+    /// The bit position of the priority in a heap key. No offset reaches this bit, so a priority above it outweighs every offset.
+    /// </summary>
     private const int PriorityShift = 54;
 
     private readonly PriorityQueue<OpenRecord, long> _heap = new();
@@ -18,7 +20,7 @@ internal sealed class AvailableRecords(int priorityMax)
 
     public long BodyBytes { get; private set; }
 
-    /// <summary>Null if there is none.</summary>
+    /// <summary>The next record to deliver; null if there is none.</summary>
     public OpenRecord? First
     {
         get
@@ -52,7 +54,7 @@ internal sealed class AvailableRecords(int priorityMax)
         record.IsInHeap = true;
     }
 
-    /// <summary>The record must get another state before the next call.</summary>
+    /// <summary>Removes a record. The caller must change the record's state before the next call.</summary>
     public void Remove(OpenRecord record) => Tally(record, -1);
 
     /// <summary>Frees the entries of the records that have left.</summary>

@@ -4,28 +4,30 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The records of a queue that are not done, and that its <see cref="DeliveryWindow"/> has not admitted. It has no object for any of them.
-/// It decides in which order they enter the window, and in which form the states of all records are stored: an
-/// <see cref="OffsetBacklog"/> as ranges, a <see cref="PriorityBacklog"/> as cursors. Not thread-safe.
+/// Tracks the unfinished records that a <see cref="DeliveryWindow"/> has not admitted, without an object per record. It decides their
+/// admission order, and how all record states are stored: as ranges (<see cref="OffsetBacklog"/>) or cursors
+/// (<see cref="PriorityBacklog"/>). Not thread-safe.
 /// </summary>
 internal abstract class Backlog
 {
     /// <summary>The record that enters the window next. It may lie beyond the end of the log.</summary>
     public abstract long NextOffset { get; }
 
-    /// <summary>Records of a lower priority must wait for that record.</summary>
+    /// <summary>The priority of the next record to admit. Records of lower priority must wait for it.</summary>
     public virtual int NextPriority => 0;
 
-    /// <summary>It has no record below this offset.</summary>
+    /// <summary>A lower bound on the offsets in the backlog.</summary>
     public abstract long FirstOffset { get; }
 
-    /// <summary>No record from this offset on has a state.</summary>
+    /// <summary>The offset from which no record has a delivery state.</summary>
     public abstract long KnownEndOffset { get; }
 
-    /// <summary>A former leader knew records that this one has not admitted. They may have locks, backoffs or dead letters.</summary>
+    /// <summary>
+    /// Whether a former leader knew records that this leader has not admitted yet. They may have locks, backoffs or dead letters.
+    /// </summary>
     public abstract bool HasInherited { get; }
 
-    /// <summary>The stored form is out of date.</summary>
+    /// <summary>Whether the backlog has changes that are not stored yet.</summary>
     public abstract bool HasChanges { get; }
 
     /// <summary>An estimate of its memory.</summary>
@@ -36,7 +38,7 @@ internal abstract class Backlog
 
     public abstract bool Contains(long offset);
 
-    /// <summary>The stored count of a record that it contains.</summary>
+    /// <summary>Returns the stored delivery count of a record in the backlog.</summary>
     public abstract short DeliveryCountOf(long offset);
 
     /// <summary>Removes the record at <see cref="NextOffset"/>, and returns its stored state.</summary>
@@ -51,14 +53,14 @@ internal abstract class Backlog
     /// <summary>Archives all its records below an offset, except the given ones, which are in ascending order.</summary>
     public abstract void Purge(long endOffset, IReadOnlyList<OpenRecord> kept);
 
-    /// <summary>Ends a record that it may still contain.</summary>
+    /// <summary>Marks a record as done, even if it is still in the backlog.</summary>
     public abstract void Finish(StateRange done);
 
-    /// <summary>Ends a record that a cursor has selected, and that may lie behind any number of waiting records.</summary>
+    /// <summary>Marks a record selected by a cursor as done. Any number of waiting records may precede it.</summary>
     /// <param name="openCount">The number of open records in the window.</param>
     public virtual void FinishSelected(StateRange done, int openCount) => Finish(done);
 
-    /// <summary>Returns the first offset from this one on that it contains.</summary>
+    /// <summary>Returns the first backlog offset at or after the given offset.</summary>
     public abstract long NextFrom(long offset);
 
     /// <summary>Notes a new state of a record, to be stored.</summary>
@@ -82,11 +84,11 @@ internal abstract class Backlog
 /// <summary>Looks at each record of a backlog once, in the order of the log, long before the record enters the window.</summary>
 public interface IBacklogSurvey
 {
-    /// <summary>It has seen the records below this offset.</summary>
+    /// <summary>The offset below which the survey has seen all records.</summary>
     long EndOffset { get; }
 
     void Add(long offset, in MessageFacts facts);
 
-    /// <summary>There is no further record below this offset.</summary>
+    /// <summary>Advances the survey to an offset, over a range without records.</summary>
     void SkipTo(long offset);
 }

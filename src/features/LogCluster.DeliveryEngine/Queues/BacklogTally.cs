@@ -26,6 +26,7 @@ internal sealed class BacklogTally(Func<long, bool> isWaiting) : IBacklogSurvey
 
     public void SkipTo(long offset) => EndOffset = Math.Max(EndOffset, offset);
 
+    /// <summary>Updates the totals when a record moves between the backlog and the window.</summary>
     /// <param name="change">-1 for a record that enters the window, and 1 for one that comes back.</param>
     public void Move(OpenRecord record, int change)
     {

@@ -8,18 +8,20 @@ using LogCluster.Storage;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Serves members that take a few records of a batch at a time. It keeps the rest of the batch unpacked, so the next delivery neither reads
-/// nor decompresses it. The more batches are in use, the less it keeps of each. All queues of a node share it. Thread-safe.
+/// Caches unpacked batches for members that fetch a few records at a time, so later deliveries need no read or decompression. The more
+/// batches are in use, the less of each is cached. All queues of a node share the cache. Thread-safe.
 /// </summary>
 public sealed class BatchExcerpts(MemoryBudget budget, TimeProvider time)
 {
-    /// <summary>A batch that decompresses to more is sent as it is.</summary>
+    /// <summary>The maximum decompressed batch size for excerpts. Larger batches are sent whole.</summary>
     private const int DecompressedBytesMax = 32 << 20;
     private const long CacheBytesMax = 128 << 20;
 
     private static readonly TimeSpan IdleTimeMax = TimeSpan.FromSeconds(10);
 
-    /// <summary>The key has the leader epoch, because a truncation may give the same offsets to other records.</summary>
+    /// <summary>
+    /// The unpacked batches. The key has the leader epoch, because a truncation may give the same offsets to other records.
+    /// </summary>
     private readonly BudgetedCache<(TopicIdPartition, LeaderEpoch, long BaseOffset), UnpackedBatch> _cache = new(
         budget,
         Math.Min(CacheBytesMax, budget.LimitBytes / 3),

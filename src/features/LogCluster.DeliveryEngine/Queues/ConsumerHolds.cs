@@ -3,9 +3,9 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The consumers of a declared queue as holders in a <see cref="DeliveryWindow"/>. They get records pushed, and keep them for as long as
-/// they like. No hold is stored: after a failover each holder claims its records again, and repeats the settlements that were not stored.
-/// So every command takes any offset, in any state. Not thread-safe.
+/// Tracks the records that a declared queue's consumers hold in a <see cref="DeliveryWindow"/>. Records are pushed, and holds neither
+/// expire nor are stored. After a failover, each holder reclaims its records and repeats its unstored settlements. Every command therefore
+/// accepts any offset in any state. Not thread-safe.
 /// </summary>
 public sealed class ConsumerHolds
 {
@@ -19,18 +19,18 @@ public sealed class ConsumerHolds
     /// <summary>The number of records that consumers hold.</summary>
     public int UnackedCount { get; private set; }
 
-    /// <summary>Rises with each attempt to deliver, so its driver knows when the queue rests.</summary>
+    /// <summary>The number of delivery attempts, from which the driver detects an idle queue.</summary>
     public long AttemptCount { get; private set; }
 
-    /// <summary>The queue has at least one consumer. Its driver sets this.</summary>
+    /// <summary>Whether the queue has at least one consumer. The driver sets this flag.</summary>
     public bool Exist { get; set; }
 
-    /// <summary>Consumers have had credit ever since the queue was last empty. Its driver sets this.</summary>
+    /// <summary>Whether consumers have had credit ever since the queue was last empty. The driver sets this flag.</summary>
     public bool IsWaiting { get; set; }
 
     /// <summary>
-    /// Consumers have room for so many waiting records, but are too busy to take them yet. Those do not count against the length of the
-    /// queue. Its driver sets this.
+    /// The number of ready records that fit the prefetch of busy consumers. They do not count against the queue length. The driver sets
+    /// this value.
     /// </summary>
     public long ReservedCount { get; set; }
 
@@ -41,8 +41,8 @@ public sealed class ConsumerHolds
     public long RoomSinceMs { get; set; } = long.MaxValue;
 
     /// <summary>
-    /// Until then, on the monotonic clock, consumers may claim the records of a former leader. Such a record is neither given up nor given
-    /// to another holder before.
+    /// The monotonic deadline for consumers to claim a former leader's deliveries. Until then, those records are neither discarded nor
+    /// given to another holder.
     /// </summary>
     public long ClaimsEndMs { get; set; } = long.MinValue;
 
@@ -54,7 +54,7 @@ public sealed class ConsumerHolds
     public int FailureCountOf(OpenRecord record) =>
         Math.Max((int)record.DeliveryCount, IsRedelivery(record) && !record.WasReturned ? 1 : 0);
 
-    /// <summary>False if the record must wait until the driver has stored the <see cref="DeliveryMarks"/>.</summary>
+    /// <summary>Reserves a record for delivery. Returns false if the driver must first store the <see cref="DeliveryMarks"/>.</summary>
     public bool TryReserve(OpenRecord record)
     {
         AttemptCount++;
@@ -78,7 +78,7 @@ public sealed class ConsumerHolds
         Hold(record, holder);
     }
 
-    /// <summary>Gives a holder the record that it has from an earlier delivery, unless that is held, dead or done.</summary>
+    /// <summary>Restores a holder's claim on a record delivered earlier, unless the record is held, dead or done.</summary>
     public void Claim(long offset, ConsumerHolder holder)
     {
         if (_window.Open(offset) is { Holder: null, State: not RecordState.Archiving } record)
@@ -86,8 +86,8 @@ public sealed class ConsumerHolds
     }
 
     /// <summary>
-    /// Applies the statuses of a holder. Only the holder of a record puts it back. But any outcome that ends a record counts, even a late
-    /// one, since the work is done. A repeated outcome changes nothing. Only its transaction settles a prepared record.
+    /// Applies a holder's settlements. Only the current holder can requeue a record, but a final outcome counts even if late, because the
+    /// work is done. A repeated outcome changes nothing. A prepared record can be settled only by its transaction.
     /// </summary>
     /// <returns>How many records that somebody held were accepted.</returns>
     public int Settle(ConsumerHolder holder, IEnumerable<(long Offset, Settlement Outcome)> outcomes)
@@ -109,19 +109,21 @@ public sealed class ConsumerHolds
         return acceptedCount;
     }
 
-    /// <summary>The marks for the next leader: it need flag no record above them.</summary>
+    /// <summary>Returns the exact delivery marks, above which the next leader need not flag records as redelivered.</summary>
     public List<long> ExactMarks() => _window.Marks?.Exact(_window.Admitted) ?? [];
 
-    /// <summary>The queue has delivered nothing for some time, so a crash should flag few records without cause.</summary>
+    /// <summary>Lowers the delivery marks of an idle queue, so that a crash wrongly flags few records as redelivered.</summary>
     public void Rest() =>
         _window.Marks?.Retreat(_window.Admitted, Exist && !_window.Settings.IsHeld ? DeliveryMarks.LeadMin : 0, isFinal: false);
 
-    /// <summary>The leader is about to stop. It stores the exact marks, and delivers no record above them.</summary>
+    /// <summary>
+    /// Lowers the delivery marks to their exact values before the leader stops. No record above them is delivered afterwards.
+    /// </summary>
     public void Stop() => _window.Marks?.Retreat(_window.Admitted, lead: 0, isFinal: true);
 
     internal bool MayStillClaim(OpenRecord record) => _window.MonotonicMs < ClaimsEndMs && _window.Marks?.IsInherited(record) == true;
 
-    /// <summary>The caller must give the record another state.</summary>
+    /// <summary>Removes a record from its consumer. The caller must give the record another state.</summary>
     internal void Release(OpenRecord record)
     {
         var wasHeld = ((ConsumerHolder)record.Holder!).Offsets.Remove(record.Offset);

@@ -6,8 +6,8 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The topics in which a dead letter has died before. A group may read a dead-letter topic and have another one itself. A letter that would
-/// return to a topic of its trail stays where it is, or two groups would pass it round endlessly.
+/// Tracks the topics from which a record was dead-lettered, to prevent cycles. A group that reads a dead-letter topic may have its own
+/// dead-letter topic. A letter that would return to an earlier topic stays where it is; otherwise two groups could exchange it forever.
 /// </summary>
 internal static class DeadLetterTrail
 {
@@ -19,7 +19,7 @@ internal static class DeadLetterTrail
     private const int LengthMax = 16;
     private const int TopicBytesMax = 249;
 
-    /// <summary>The headers that hand the trail of a record on to its dead letter.</summary>
+    /// <summary>Returns the headers that carry a record's trail into its dead letter.</summary>
     public static List<RecordHeader> After(OutgoingRecord? record) =>
         [
             .. (record?.Headers ?? [])
@@ -28,7 +28,7 @@ internal static class DeadLetterTrail
                 .Select(header => header with { Key = EarlierKey }),
         ];
 
-    /// <summary>Whether the record has been in this topic, or has come too far to tell.</summary>
+    /// <summary>Returns whether the record has already been in this topic, or its trail is too long to determine that.</summary>
     public static bool EndsBefore(OutgoingRecord? record, string topic) =>
         After(record) is var trail && (trail.Count == LengthMax || trail.Exists(header => Ascii.Equals(header.Value!.Value.Span, topic)));
 }

@@ -32,14 +32,15 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     private List<QueueNotes.DeadLetter> _letters = [];
 
     /// <summary>
-    /// Whether they are copies. Only a plan checks the owner's permission to read, so a later setting must not change that.
+    /// Whether the current dead letters copy their records. Read permission is checked only during planning, so later settings must not
+    /// change this value.
     /// </summary>
     private bool _wantsCopies;
 
-    /// <summary>The letter that the topic has just refused alone, although its settings here allow it.</summary>
+    /// <summary>The letter that the topic just rejected individually, although the locally known settings allow it.</summary>
     private (long Offset, OutgoingRecord Record)? _refused;
 
-    /// <summary>The settings of the current step, so that a topic never meets the owner of another one.</summary>
+    /// <summary>The settings snapshot of the current step, so that the topic and its owner always match.</summary>
     private QueueSettings _settings = queue.Group.Settings;
 
     public bool IsClosed => queue.IsClosed;
@@ -53,7 +54,8 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
     public WaitReason? WaitReason => queue.WaitReason;
 
     /// <summary>
-    /// A shipment that outlasts its setting must get neither the permissions of the node nor those of the next topic's owner.
+    /// The stored owner of a shipment to a former dead-letter topic, or null. That shipment must not use the permissions of the node or the
+    /// new owner.
     /// </summary>
     private Caller? OwnerOfFormerTopic =>
         queue.InFlight is { } stored && stored.TopicId != services.Image.FindTopic(Topic)?.Id ? Caller.TryParse(stored.Owner) : null;
@@ -160,7 +162,10 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
             Wait(WaitReason.Other($"rejects records with {error}").ForDeadLetterTopic(Topic));
     }
 
-    /// <summary>Refused records stay dead, and the next plan composes their letters for the settings that the topic has then.</summary>
+    /// <summary>
+    /// Completes a shipment, and archives its delivered records. Refused records stay dead, and the next plan composes their letters for
+    /// the settings that the topic has then.
+    /// </summary>
     public void Complete(IReadOnlyList<OutgoingBatch> refused)
     {
         _refused = refused is [{ Records: [var alone] }] ? (_letters[0].Offset, alone) : null;
@@ -187,7 +192,10 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
 
     private DeliveryTarget? FindTarget(string name) => DeliveryTarget.Find(name, services.Image, services.Config);
 
-    /// <summary>A copy shows the record to the readers of another topic, so the owner must be allowed to read it.</summary>
+    /// <summary>
+    /// Returns the owner's missing permission, or null. Copying also requires READ on the source, because it exposes the record in another
+    /// topic.
+    /// </summary>
     private string? FindDenial() =>
         services.Producer.Owners.FindDenial(Owner, new TopicPermission(AclOperation.Write, Topic))
         ?? (
@@ -196,7 +204,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
                 : null
         );
 
-    /// <summary>The letters that stay where they are; see <see cref="DeadLetterTrail"/>.</summary>
+    /// <summary>Returns the letters that are not sent because they could form a cycle; see <see cref="DeadLetterTrail"/>.</summary>
     private List<QueueNotes.DeadLetter> FindReturning(List<QueueNotes.DeadLetter> letters) =>
         ReadsDeadLetters
             ?
@@ -215,7 +223,8 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         new TopicConfigs(services.Config, services.Image.ConfigsOf(ConfigResource.Topic(topic))).ErrorsDeadletterqueueGroupEnable;
 
     /// <summary>
-    /// Kafka's default prefix stands in for the permissions that it does not check. It would keep a tenant from its own names.
+    /// Returns why a dead-letter topic name is not allowed, or null. Kafka's default prefix substitutes for permission checks. It is waived
+    /// when permissions are checked, so tenants can use their own names.
     /// </summary>
     private WaitReason? FaultOfName(string name)
     {
@@ -229,7 +238,7 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         return name == queue.Source.TopicPartition.Topic ? WaitReasons.OwnSource : null;
     }
 
-    /// <summary>As in Kafka, a topic has to agree to dead letters.</summary>
+    /// <summary>Returns why the target cannot receive dead letters, or null. As in Kafka, the topic must opt in.</summary>
     private WaitReason? FaultOf(DeliveryTarget? target)
     {
         if (target is null)
@@ -253,7 +262,9 @@ internal sealed class DeadLetterWriter(SharePartition queue, QueueServices servi
         await services.Topics.TryCreateAsync(topic, Owner);
     }
 
-    /// <summary>One record for each letter. It only points to its origin if that is gone, refused, or not to be copied.</summary>
+    /// <summary>
+    /// Builds one record per dead letter. The record only references its original if the original is deleted, rejected or not to be copied.
+    /// </summary>
     /// <param name="isRepeat">Stored letters stay copies or pointers. If the topic refuses them now, a new plan decides.</param>
     private IEnumerable<(OutgoingRecord Record, LossReason? Loss)> Compose(
         List<QueueNotes.DeadLetter> letters,

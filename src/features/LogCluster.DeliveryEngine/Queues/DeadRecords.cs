@@ -5,13 +5,13 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The one way out of a <see cref="DeliveryWindow"/> for the records that it gives up, whatever the reason and the last holder. They wait
-/// here in the order of their deaths. Either the <see cref="DeadLetterWriter"/> ships them to the dead-letter topic of the group, or a
-/// router takes them to other queues. Both end them with <see cref="DeliveryWindow.CompleteArchiving"/>. Not thread-safe.
+/// Queues all records that a <see cref="DeliveryWindow"/> dead-letters, in order, whatever the reason or last holder. The
+/// <see cref="DeadLetterWriter"/> sends them to the group's dead-letter topic, or a router forwards them to other queues. Both then call
+/// <see cref="DeliveryWindow.CompleteArchiving"/>. Not thread-safe.
 /// </summary>
 public sealed class DeadRecords
 {
-    /// <summary>By their numbers in the <see cref="DeclaredNotes"/>.</summary>
+    /// <summary>The dead-letter reasons, indexed by their stored numbers in <see cref="DeclaredNotes"/>.</summary>
     private static readonly DeathReason[] StoredReasons =
     [
         DeathReason.Rejected,
@@ -21,7 +21,7 @@ public sealed class DeadRecords
         DeathReason.Due,
     ];
 
-    /// <summary>It may have records that are done, but never first.</summary>
+    /// <summary>The waiting dead records. The queue may also contain finished records, but never at its head.</summary>
     private readonly Queue<OpenRecord> _waiting = new();
 
     /// <summary>The records that no router has taken.</summary>
@@ -46,7 +46,7 @@ public sealed class DeadRecords
     /// <summary>The outboxes of the former leader, until a router takes them over.</summary>
     public DeclaredNotes Inherited { get; private set; } = new();
 
-    /// <summary>Set it when the list of rejected records or the state of the router has changed.</summary>
+    /// <summary>Whether the rejected records or the router state have changes that must be stored.</summary>
     public bool HasChanges { get; set; }
 
     /// <summary>Adds the state of the router to the notes of a write, under the same lock as all other calls.</summary>
@@ -56,7 +56,7 @@ public sealed class DeadRecords
 
     public static DeathReason ReasonOf(sbyte storedNumber) => StoredReasons[storedNumber];
 
-    /// <summary>From now on the router describes its outboxes, and the records that it has taken.</summary>
+    /// <summary>Registers the router callback that adds its outboxes and records to each state write.</summary>
     public void AttachRouter(Action<DeclaredNotes> describe) => (DescribeRouter, Inherited) = (describe, new());
 
     /// <summary>Hands the first record to the router; null if none waits, or if they may be on their way to a topic.</summary>
@@ -100,13 +100,14 @@ public sealed class DeadRecords
         _waiting.Enqueue(record);
     }
 
-    /// <summary>The record has just left the state Archiving.</summary>
+    /// <summary>Removes a record that has just left the Archiving state.</summary>
     internal void Remove(OpenRecord record)
     {
         (WaitingCount, RoutedCount) = record.IsRouted ? (WaitingCount, RoutedCount - 1) : (WaitingCount - 1, RoutedCount);
         SkipDone();
     }
 
+    /// <summary>Adds the dead records and the router state to a state write.</summary>
     /// <param name="mustList">Chooses the waiting records whose deaths the next leader must learn from the notes.</param>
     internal void Describe(DeclaredNotes notes, Func<OpenRecord, bool> mustList)
     {

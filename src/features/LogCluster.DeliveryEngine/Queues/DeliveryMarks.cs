@@ -17,28 +17,31 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public sealed class DeliveryMarks
 {
-    /// <summary>After a crash of a slow queue, at most so many records of a priority are flagged without cause.</summary>
+    /// <summary>
+    /// The minimum distance of a mark ahead of deliveries. It bounds a slow queue's false redelivery flags per priority after a crash.
+    /// </summary>
     public const int LeadMin = 8;
 
-    /// <summary>The same for any queue. Half of it lasts for a write at some 200,000 deliveries a second.</summary>
+    /// <summary>The maximum distance of a mark ahead of deliveries. Half of it covers one write at about 200,000 deliveries/s.</summary>
     public const int LeadMax = 2_048;
 
-    /// <summary>The lead grows if half of it lasts less long, and shrinks if that lasts ten times as long.</summary>
+    /// <summary>The target time to use half of the lead. The lead grows if used faster, and shrinks if used ten times slower.</summary>
     private const int RenewalMs = 50;
 
     private readonly Mark[] _marks;
     private bool _isFinal;
 
+    /// <summary>Creates the marks from the stored state.</summary>
     /// <param name="inherited">For each priority, the offset below which a former leader may have delivered.</param>
     public DeliveryMarks(IEnumerable<long> inherited) => _marks = [.. inherited.Select(offset => new Mark(offset))];
 
-    /// <summary>A mark must be stored. Deliveries wait for that, or soon will.</summary>
+    /// <summary>Whether a mark must be stored. Deliveries are waiting for that write, or soon will be.</summary>
     public bool HasChanges { get; private set; }
 
     /// <summary>Whether a former leader may have delivered the record.</summary>
     public bool IsInherited(OpenRecord record) => record.Offset < _marks[record.Facts.Priority].Inherited;
 
-    /// <summary>Takes the exact marks of the former leader, which say more than the stored ones.</summary>
+    /// <summary>Applies the former leader's exact marks, which are more precise than the stored marks.</summary>
     public void Narrow(IReadOnlyList<long> exact)
     {
         for (var priority = 0; priority < _marks.Length && exact.Count == _marks.Length; priority++)
@@ -54,7 +57,7 @@ public sealed class DeliveryMarks
         return [.. _marks.Select(mark => mark.Written)];
     }
 
-    /// <summary>The last write has completed. True if a delivery has waited for it.</summary>
+    /// <summary>Records that the last write has completed. Returns true if a delivery was waiting for it.</summary>
     public bool EndWrite()
     {
         var wasAwaited = false;
@@ -86,7 +89,7 @@ public sealed class DeliveryMarks
         return record.Offset < mark.Limit;
     }
 
-    /// <summary>A client has got the record, or gets it after the next write.</summary>
+    /// <summary>Raises the mark past a record that a client has received, or will receive after the next write.</summary>
     internal void OnSeen(OpenRecord record)
     {
         var mark = _marks[record.Facts.Priority];
@@ -139,7 +142,7 @@ public sealed class DeliveryMarks
         /// <summary>The value in the last write that has begun.</summary>
         public long Written { get; set; } = inherited;
 
-        /// <summary>Records below it may be delivered.</summary>
+        /// <summary>The offset below which records may be delivered.</summary>
         public long Limit { get; set; } = inherited;
 
         public int Lead { get; set; } = LeadMin;

@@ -33,16 +33,16 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public sealed class DeliveryWindow
 {
-    /// <summary>Keeps the state of a share group below a megabyte, which Kafka's coordinators can write too.</summary>
+    /// <summary>The open record limit. It keeps share group state below a megabyte, which Kafka coordinators can also write.</summary>
     internal const int OpenRecordsLimit = 20_000;
 
-    /// <summary>A window may always hold so many records, so that every queue continues when memory is short.</summary>
+    /// <summary>The number of open records that is always allowed, so that every queue progresses when memory is short.</summary>
     internal const int OpenRecordsMin = 16;
 
     /// <summary>The memory of an open record, with its places in the collections below.</summary>
     internal const int OpenRecordBytes = 250;
 
-    /// <summary>A record for a consumer that waits has so long to arrive. So a TTL of 0 means now or never.</summary>
+    /// <summary>The grace period for a record to reach a waiting consumer, so a TTL of 0 allows immediate delivery.</summary>
     private const int ArrivalMs = 1_000;
 
     /// <summary>Limits the wait of an expired record for a busy consumer.</summary>
@@ -108,7 +108,7 @@ public sealed class DeliveryWindow
 
     public QueueSettings Settings { get; set; }
 
-    /// <summary>No TTL counts, because the records were restored from a backup.</summary>
+    /// <summary>Whether TTLs are ignored, because the records were restored from a backup.</summary>
     public bool SuspendsExpiry { get; init; }
 
     public MemberLocks Members { get; }
@@ -121,7 +121,7 @@ public sealed class DeliveryWindow
 
     public RecordAnnotations Annotations { get; } = new();
 
-    /// <summary>Null unless consumers get records from a log.</summary>
+    /// <summary>The delivery marks; null unless consumers receive records from a log.</summary>
     public DeliveryMarks? Marks { get; init; }
 
     /// <summary>All records below this offset are done.</summary>
@@ -158,16 +158,16 @@ public sealed class DeliveryWindow
     /// <summary>The number of open records at which it admits no more.</summary>
     public int Capacity { get; set; } = OpenRecordsMax;
 
-    /// <summary>The records that only memory limits: a worker may hold any number, and a stuck target must not stop the queue.</summary>
+    /// <summary>Counts records limited only by memory: consumers may hold any number, and stuck targets must not stop the queue.</summary>
     public int UnlimitedCount => Consumers.UnackedCount + Dead.RoutedCount;
 
     /// <summary>An estimate of its memory, without the content of the records.</summary>
     public long SizeBytes => ((long)OpenCount * OpenRecordBytes) + _backlog.SizeBytes + Annotations.SizeBytes + Cursors.SizeBytes;
 
-    /// <summary>It admits beyond its capacity if all its available records wait for the backlog.</summary>
+    /// <summary>Whether admission stops. The window may exceed its capacity if all available records wait for the backlog.</summary>
     public bool IsFull => _open.Count >= Capacity && !IsOvertaken;
 
-    /// <summary>There is room for enough records to be worth a read of the log.</summary>
+    /// <summary>Whether the window has room for enough records to justify a log read.</summary>
     public bool HasRoom => _open.Count <= Capacity - Math.Max((Capacity - UnlimitedCount) / 16, OpenRecordsMin / 2) || IsOvertaken;
 
     /// <inheritdoc cref="Backlog.HasInherited"/>
@@ -183,7 +183,7 @@ public sealed class DeliveryWindow
     public long NextExpiryMs =>
         Head is { } record ? (IsExpired(record) ? _wallClockMs + ReservationRetryMs : ExpiryOf(record)) : long.MaxValue;
 
-    /// <summary>How much more may wait; negative above a limit. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
+    /// <summary>The room under the length limit; negative above it. Null until <see cref="NextSurvey"/> has counted the backlog.</summary>
     public (long Count, long Bytes)? Room => Settings.Length is not null && Tally.EndOffset < _log.End ? null : KnownRoom;
 
     internal long LogEndOffset => _log.End;
@@ -191,7 +191,7 @@ public sealed class DeliveryWindow
     internal long MonotonicMs { get; private set; }
 
     /// <summary>
-    /// The room that the records counted so far leave. The sizes of the reserved ones are not known, so each counts as the largest so far.
+    /// The room left by the records counted so far. Reserved records have unknown sizes, so each counts as the largest seen.
     /// </summary>
     private (long Count, long Bytes) KnownRoom
     {
@@ -224,7 +224,7 @@ public sealed class DeliveryWindow
     /// <summary>The first available record. It may have expired since the last <see cref="AdvanceHead"/>.</summary>
     public OpenRecord? Head => _available.First is { } first && first.Facts.Priority >= _backlog.NextPriority ? first : null;
 
-    /// <summary>Call it before each other change. It ends the locks and backoffs that are due, so a late acknowledgement fails.</summary>
+    /// <summary>Expires due locks and backoffs, so that a late acknowledgement fails. Call it before any other change.</summary>
     /// <param name="log">The offsets that holders may get.</param>
     public void Advance(long monotonicMs, long wallClockMs, (long Start, long End) log)
     {
@@ -239,7 +239,7 @@ public sealed class DeliveryWindow
         Invariant.Check(OpenCount >= _available.Count + AcquiredCount + _backingOff.Count + Dead.WaitingCount + Dead.RoutedCount);
     }
 
-    /// <summary>Null unless the record is open.</summary>
+    /// <summary>Returns the open record at an offset, or null.</summary>
     public OpenRecord? Find(long offset) => _byOffset.GetValueOrDefault(offset)?.Value ?? _early.GetValueOrDefault(offset);
 
     /// <summary>Returns whether a record is ready or unacknowledged.</summary>
@@ -313,7 +313,7 @@ public sealed class DeliveryWindow
     public void Skip(long firstOffset, long endOffset, LossReason? loss) =>
         OnSkipped(_backlog.SkipNext(firstOffset, endOffset), (firstOffset, endOffset), loss);
 
-    /// <summary>Gives up the first records of a queue that is too long. False if there was none.</summary>
+    /// <summary>Drops or dead-letters the first records of a queue above its length limit. Returns false if there were none.</summary>
     public bool DropSurplus()
     {
         var hasDropped = false;
@@ -339,7 +339,7 @@ public sealed class DeliveryWindow
         _tally = null;
     }
 
-    /// <summary>Ends a dead record, even one that the window has not reached since it was loaded.</summary>
+    /// <summary>Marks a dead record as done, even if the window has not reached it since loading.</summary>
     public void CompleteArchiving(long offset, DeathReason reason, bool hasDeadLetter)
     {
         var record = Open(offset);
@@ -358,8 +358,8 @@ public sealed class DeliveryWindow
     }
 
     /// <summary>
-    /// Frees the memory of the last records, as far as they only wait for a holder or for their key. They go back to the backlog, and come
-    /// again as they were. The first available record stays, because it expires next.
+    /// Frees memory by returning trailing available or key-blocked records to the backlog, with their states preserved. The first available
+    /// record stays, because it expires next.
     /// </summary>
     /// <param name="keptCount">While none is available, so many records stay, because a scan would only bring them back.</param>
     public void Shrink(int keptCount)
@@ -418,7 +418,7 @@ public sealed class DeliveryWindow
 
     internal IEnumerable<OpenRecord> Admitted => _open;
 
-    /// <summary>The record is open and admitted, or done.</summary>
+    /// <summary>Returns whether a record has been admitted or is done.</summary>
     internal bool HasReached(long offset) => _byOffset.ContainsKey(offset) || !_backlog.Contains(offset);
 
     /// <summary>Finds an open record, or opens one of the backlog early. Null if it is done.</summary>
@@ -431,14 +431,14 @@ public sealed class DeliveryWindow
         return _early[offset] = new(offset, SourceBatch.None, MessageFacts.Unknown) { DeliveryCount = _backlog.DeliveryCountOf(offset) };
     }
 
-    /// <summary>A member may get a record again that it holds under the lock of a former leader.</summary>
+    /// <summary>Returns whether a record locked under a former leader may be delivered to its member again.</summary>
     internal bool MayRepeat(OpenRecord record) => record.Offset >= _log.Start && !IsExpired(record);
 
-    /// <summary>Ignores the TTL of the queue and all grace periods, which a client does not know.</summary>
+    /// <summary>Whether the record's own TTL has passed. Ignores the queue TTL and grace periods, which clients do not know.</summary>
     internal bool HasOutlivedOwnTtl(OpenRecord record) =>
         !SuspendsExpiry && record.Facts.TimestampMs >= 0 && record.Facts.TtlMs <= _wallClockMs - record.Facts.TimestampMs;
 
-    /// <summary>The record has just got a member's lock as its holder.</summary>
+    /// <summary>Marks a record as acquired after a member has locked it.</summary>
     internal void OnLocked(OpenRecord record)
     {
         Move(record, RecordState.Acquired);
@@ -449,7 +449,7 @@ public sealed class DeliveryWindow
             );
     }
 
-    /// <summary>The caller must give the record another state.</summary>
+    /// <summary>Removes a record from its holder. The caller must give the record another state.</summary>
     internal void TakeFromHolder(OpenRecord record)
     {
         if (record.Holder is Acquisition)
@@ -458,7 +458,7 @@ public sealed class DeliveryWindow
             Consumers.Release(record);
     }
 
-    /// <summary>The caller ends its command with <see cref="ReportAccepted"/>.</summary>
+    /// <summary>Marks a record as acknowledged. The caller must finish its command with <see cref="ReportAccepted"/>.</summary>
     internal void Accept(OpenRecord record)
     {
         Finish(record, DeliveryState.Acknowledged);
@@ -472,7 +472,7 @@ public sealed class DeliveryWindow
         _unreportedAcceptedCount = 0;
     }
 
-    /// <summary>An attempt has failed, and the delivery count has it.</summary>
+    /// <summary>Requeues a record after a failed, already counted attempt, or archives it at the delivery limit.</summary>
     internal void Retry(OpenRecord record)
     {
         _backlog.Record(RangeOf(record, DeliveryState.Available));
@@ -545,7 +545,7 @@ public sealed class DeliveryWindow
 
     internal bool HasAttemptsLeft(int deliveryCount) => _rules.HasAttemptsLeft(deliveryCount, Settings.DeliveryLimit);
 
-    /// <summary>A record of a Kafka producer may have no timestamp, or one that would overflow.</summary>
+    /// <summary>Returns a record's expiry time. A Kafka producer's timestamp may be missing, or large enough to overflow.</summary>
     private long ExpiryOf(OpenRecord record, long roomSinceMs = long.MaxValue)
     {
         var ttlMs = _rules.TtlMs(record.Facts.TtlMs, Settings.TtlMs);
@@ -557,13 +557,13 @@ public sealed class DeliveryWindow
         return isReserved ? expiryMs + ReservationMsMax : expiryMs + (Consumers.IsWaiting ? ArrivalMs : 0);
     }
 
-    /// <summary>A range says only that a former leader has given the record up.</summary>
+    /// <summary>Infers why a former leader dead-lettered a record, because stored ranges omit the reason.</summary>
     private DeathReason GuessReason(OpenRecord record) =>
         !HasAttemptsLeft(record.DeliveryCount) ? DeathReason.DeliveryLimit
         : IsExpired(record) ? DeathReason.Expired
         : DeathReason.Rejected;
 
-    /// <summary>The backlog has archived so many records between these offsets. Early ones among them end too.</summary>
+    /// <summary>Accounts for records that the backlog archived in a range, and finishes any that were opened early.</summary>
     private void OnSkipped(long count, (long First, long End) range, LossReason? loss)
     {
         if (count == 0)

@@ -7,8 +7,8 @@ using LogCluster.Storage.Compaction;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The records that the stored state of a queue knows as done, so that no later leader asks for them. A record whose dead letter is on its
-/// way is not done. Any replica can ask the share coordinator for this, also while its disk is full. Immutable.
+/// The records that a queue's stored state marks as done, which no later leader needs. A record with an in-flight dead letter is not done.
+/// Any replica can read this state from the share coordinator, even with a full disk. Immutable.
 /// </summary>
 public sealed class FinishedRecords : IFinishedRecords
 {
@@ -16,9 +16,10 @@ public sealed class FinishedRecords : IFinishedRecords
     private readonly IMessageFormat _format;
     private readonly StateRanges _done = new();
 
-    /// <summary>Null unless the queue has priorities; see <see cref="PriorityBacklog"/>.</summary>
+    /// <summary>The progress per priority; null unless the queue has priorities. See <see cref="PriorityBacklog"/>.</summary>
     private readonly PriorityProgress? _priorities;
 
+    /// <summary>Creates the set from a share state summary.</summary>
     /// <param name="summary">Without a <see cref="QueueOutline"/>, as from an older coordinator, its ranges are not known.</param>
     public FinishedRecords(ShareState summary, IMessageFormat format)
     {
@@ -31,7 +32,9 @@ public sealed class FinishedRecords : IFinishedRecords
 
     public long StartOffset => _summary.StartOffset;
 
-    /// <summary>A reset may name any offset. So it trusts the state only as far as a leader has compared it with its log.</summary>
+    /// <summary>
+    /// Returns the offset below which the state is trusted. A reset may name any offset, so only offsets that a leader has verified count.
+    /// </summary>
     public long EndOffsetIn(PartitionLog log) =>
         Math.Min(_summary.Notes?.EndOffset ?? 0, QueueTruncation.FindDivergence(_summary, log) ?? long.MaxValue);
 

@@ -15,7 +15,7 @@ public sealed class GroupRate(string groupId, QueueServices services)
 
     private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>A worker that polls once in this time still gets the whole rate.</summary>
+    /// <summary>The bucket capacity, in seconds of throughput. A worker that polls once in this time still gets the whole rate.</summary>
     private const double BurstSeconds = 1;
 
     private readonly Lock _lock = new();
@@ -24,7 +24,9 @@ public sealed class GroupRate(string groupId, QueueServices services)
     private long _filledAt = services.Time.GetTimestamp();
     private long? _refreshedAt;
 
-    /// <summary>Takes up to so many tokens. There are none until the group coordinator has named the partitions.</summary>
+    /// <summary>
+    /// Takes up to <c>wanted</c> tokens, and returns their number. There are none until the group coordinator has named the partitions.
+    /// </summary>
     public int Take(int wanted, int recordsPerSecond)
     {
         lock (_lock)

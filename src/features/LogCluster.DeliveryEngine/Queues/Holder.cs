@@ -6,12 +6,10 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public abstract class Holder;
 
-/// <summary>
-/// Holds the records that were pushed to the consumers of one channel. No clock takes them away, and they are not stored.
-/// </summary>
+/// <summary>Holds the records pushed to one channel's consumers. These holds neither expire nor are stored.</summary>
 public class ConsumerHolder : Holder
 {
-    /// <summary>The offsets that it has got and has not settled.</summary>
+    /// <summary>The offsets that were delivered to this holder and are not settled.</summary>
     public IReadOnlySet<long> Unacknowledged => Offsets;
 
     internal HashSet<long> Offsets { get; } = [];

@@ -17,7 +17,7 @@ internal sealed class KeyChains
         _lastOfKey[key] = record;
     }
 
-    /// <summary>Returns the record that has become the first of its key; null if there is none.</summary>
+    /// <summary>Removes a record from its chain. Returns the record that has become the first of its key; null if there is none.</summary>
     public OpenRecord? Remove(OpenRecord record)
     {
         if (record.Facts.KeyHash is not { } key)

@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The members of a share group as holders in a <see cref="DeliveryWindow"/> (KIP-932). A member fetches records under a lock that ends,
-/// and each delivery is stored. An attempt counts only when the member fails it, never when the broker does. Not thread-safe.
+/// Tracks the record locks of share group members in a <see cref="DeliveryWindow"/> (KIP-932). Locks expire, and each delivery is stored.
+/// An attempt counts only if the member caused its failure, not the broker. Not thread-safe.
 /// </summary>
 public sealed class MemberLocks
 {
@@ -66,7 +66,7 @@ public sealed class MemberLocks
         return taken.HeldCount > 0 ? taken : null;
     }
 
-    /// <summary>Takes back records that never left the broker. They keep their attempt.</summary>
+    /// <summary>Releases records that never left the broker, without counting a delivery attempt.</summary>
     public void Undo(Acquisition acquisition)
     {
         if (acquisition.RepeatsInherited)
@@ -76,8 +76,8 @@ public sealed class MemberLocks
     }
 
     /// <summary>
-    /// Applies nothing, and returns INVALID_RECORD_STATE, unless the member holds each record. A renewal that the settings forbid gets that
-    /// error too, but the rest is applied.
+    /// Applies a member's acknowledgements. Returns INVALID_RECORD_STATE and applies nothing unless the member holds every record. A
+    /// forbidden renewal returns the same error, but the other acknowledgements are applied.
     /// </summary>
     public ErrorCode Acknowledge(string memberId, IReadOnlyList<Acknowledgement> acknowledgements)
     {
@@ -104,14 +104,16 @@ public sealed class MemberLocks
 
     public void ReleaseAll(string memberId) => _locks.FindAll(held => held.MemberId == memberId).ForEach(Release);
 
-    /// <summary>Lets the current locks of a member, or with null of all members, end without using an attempt.</summary>
+    /// <summary>Lets a member's current locks expire without counting a delivery attempt. Null selects all members.</summary>
     public void Excuse(string? memberId)
     {
         foreach (var held in _locks)
             held.IsExcused |= memberId is null || held.MemberId == memberId;
     }
 
-    /// <summary>The locks that the next leader must respect; null if there are some that a queue without order does not list.</summary>
+    /// <summary>
+    /// Returns the locks that the next leader must respect. Returns null if a queue without key ordering has locks, which it does not list.
+    /// </summary>
     internal List<QueueNotes.StoredLock>? List()
     {
         if (!Settings.Scan.OrdersByKey)
@@ -143,7 +145,7 @@ public sealed class MemberLocks
         Lock(record, held ?? new(memberId, _window.MonotonicMs + _rules.WaitAfterLoadingMs(Settings.LockMs)) { IsInherited = true });
     }
 
-    /// <summary>The caller must give the record another state.</summary>
+    /// <summary>Removes a record from its member's lock. The caller must give the record another state.</summary>
     internal void Unlock(OpenRecord record)
     {
         var holder = record.Holder as Acquisition;
@@ -158,7 +160,7 @@ public sealed class MemberLocks
     private List<OpenRecord>? InheritedBy(string memberId) =>
         _locks.Find(held => held.IsInherited && held.MemberId == memberId)?.Held.Where(_window.MayRepeat).ToList();
 
-    /// <summary>The caller locks each record before it asks for the next.</summary>
+    /// <summary>Yields the next records that may be locked. The caller locks each record before it asks for the next.</summary>
     private IEnumerable<OpenRecord> Candidates()
     {
         while (HeldCount < Settings.LocksMax && _window.AdvanceHead() is { } record && !_window.IsExpired(record))

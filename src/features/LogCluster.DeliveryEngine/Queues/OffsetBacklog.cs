@@ -109,7 +109,7 @@ internal sealed class OffsetBacklog : Backlog
             _changes.Add(change);
     }
 
-    /// <summary>Takes back the last records of the window, given in ascending order. They come again as they were.</summary>
+    /// <summary>Returns the window's last records, given in ascending order, to the backlog. Their states are preserved.</summary>
     public void Rewind(IReadOnlyList<OpenRecord> records)
     {
         for (var i = 0; i < records.Count; i++)

@@ -19,33 +19,35 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
     /// <summary>The bytes of its message that it keeps in memory.</summary>
     public virtual int ResidentBytes => 0;
 
-    /// <summary>Releases that memory when the record leaves its window.</summary>
+    /// <summary>Releases the message's memory when the record leaves its window.</summary>
     public virtual void ReleaseContent() { }
 
     public RecordState State { get; private set; }
 
-    /// <summary>The attempts that have failed, and the running one while a member has it.</summary>
+    /// <summary>The number of failed delivery attempts, plus the current attempt while a member holds the record.</summary>
     public short DeliveryCount { get; internal set; }
 
     /// <summary>The member's lock or the consumer that has it, while it is acquired.</summary>
     public Holder? Holder { get; internal set; }
 
-    /// <summary>Why the queue gave it up, while it is archiving.</summary>
+    /// <summary>Why the record is being dead-lettered; valid in the Archiving state.</summary>
     public DeathReason Reason { get; internal set; }
 
-    /// <summary>A consumer has given it back without a failure. This is not stored: the next leader has the marks.</summary>
+    /// <summary>
+    /// Whether a consumer requeued the record without a failure. This flag is not stored, because the next leader uses the delivery marks.
+    /// </summary>
     internal bool WasReturned { get; set; }
 
     /// <summary>Whether a <see cref="QueueCursor"/> has selected the record, so that its facts are known before it is admitted.</summary>
     internal bool IsSelected { get; set; }
 
-    /// <summary>A router has taken it from the <see cref="DeadRecords"/>.</summary>
+    /// <summary>Whether a router has taken the record from the <see cref="DeadRecords"/>.</summary>
     internal bool IsRouted { get; set; }
 
-    /// <summary>It has an entry in the heap of <see cref="AvailableRecords"/>, which may be out of date.</summary>
+    /// <summary>Whether the record has a possibly stale entry in the <see cref="AvailableRecords"/> heap.</summary>
     internal bool IsInHeap { get; set; }
 
-    /// <summary>Its neighbours among the open records of its key; see <see cref="KeyChains"/>.</summary>
+    /// <summary>The previous open record with the same key; see <see cref="KeyChains"/>.</summary>
     internal OpenRecord? PreviousOfKey { get; set; }
 
     internal OpenRecord? NextOfKey { get; set; }
@@ -58,7 +60,7 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
             Reason = (sbyte)Reason,
         };
 
-    /// <summary>Allows the transitions of the table above <see cref="DeliveryWindow"/>.</summary>
+    /// <summary>Changes the record's state. Only the transitions documented on <see cref="DeliveryWindow"/> are allowed.</summary>
     internal void MoveTo(RecordState next)
     {
         Invariant.Check(
@@ -75,7 +77,7 @@ public class OpenRecord(long offset, SourceBatch batch, MessageFacts facts)
         State = next;
     }
 
-    /// <summary>Completes a record that was opened before the log had been read so far.</summary>
+    /// <summary>Sets the batch and facts of a record that was opened before it was read from the log.</summary>
     internal void Describe(OpenRecord read) => (Batch, Facts) = (read.Batch, read.Facts);
 }
 
@@ -87,19 +89,21 @@ public readonly record struct MessageFacts(long TimestampMs)
     /// <summary>The facts of a record whose batch was not unpacked.</summary>
     public static MessageFacts Unknown { get; } = new(TimestampMs: -1);
 
-    /// <summary>Its own TTL, which can only shorten that of the queue.</summary>
+    /// <summary>The message's own TTL, which can only shorten the queue TTL.</summary>
     public long TtlMs { get; init; } = long.MaxValue;
 
-    /// <summary>Counts towards the length of its queue.</summary>
+    /// <summary>The body size, which counts towards the queue's length limit.</summary>
     public int BodyBytes { get; init; }
 
     /// <summary>About the size of the whole message, without compression.</summary>
     public int SizeBytes { get; init; }
 
-    /// <summary>Higher ones come first. At most <see cref="ScanSettings.PriorityMax"/>.</summary>
+    /// <summary>The message priority; higher priorities are delivered first. At most <see cref="ScanSettings.PriorityMax"/>.</summary>
     public byte Priority { get; init; }
 
-    /// <summary>Orders the records of one key; null without such an order. Two keys with one hash only wait for each other.</summary>
+    /// <summary>
+    /// The key hash for ordered delivery; null without key ordering. A collision only makes two keys wait for each other.
+    /// </summary>
     public uint? KeyHash { get; init; }
 
     /// <summary>Identifies its message group; 0 without one. Two groups with one hash share a consumer.</summary>
@@ -109,7 +113,7 @@ public readonly record struct MessageFacts(long TimestampMs)
 /// <summary>Where a record is on its way through a <see cref="DeliveryWindow"/>.</summary>
 public enum RecordState
 {
-    /// <summary>It waits for an earlier record of its key, or until the log has been read so far.</summary>
+    /// <summary>The record waits for an earlier record with its key, or has not been read from the log yet.</summary>
     Blocked,
     Available,
     Acquired,
@@ -134,10 +138,10 @@ public enum DeathReason : sbyte
     DeliveryLimit,
     Expired,
 
-    /// <summary>It was the first one of a queue that was too long.</summary>
+    /// <summary>The record was at the head of a queue that exceeded its length limit.</summary>
     Overflow,
 
-    /// <summary>Its queue passes all records on. It counts as accepted.</summary>
+    /// <summary>The record is in a queue that forwards all records, and counts as accepted.</summary>
     Due,
 }
 
@@ -148,11 +152,11 @@ public enum LossReason
     Compaction,
     Truncation,
 
-    /// <summary>The dead-letter topic takes no copy of it, so its dead letter only points to it.</summary>
+    /// <summary>The dead-letter topic rejects a copy of the record, so the dead letter only references the original.</summary>
     CopyRefused,
 }
 
-/// <summary>Learns how records end, for metrics and the log. Called under the lock of a share partition.</summary>
+/// <summary>Receives the final outcomes of records, for metrics and logging. Called under the lock of a share partition.</summary>
 public interface IQueueObserver
 {
     void OnAccepted(int count);

@@ -26,7 +26,10 @@ public sealed class PreparedSettlements
 
     public IEnumerable<DeclaredNotes.PreparedTransaction> All => _prepared.Select(holder => holder.Stored);
 
-    /// <summary>Set by every command, even a repeated one, because only a write proves that this leader is not deposed.</summary>
+    /// <summary>
+    /// Whether a state write is required. Set by every command, even a repeated one, because only a write proves that this leader is not
+    /// deposed.
+    /// </summary>
     internal bool HasChanges { get; private set; }
 
     public bool Contains(long offset) => _window.Find(offset)?.Holder is TransactionHolder;

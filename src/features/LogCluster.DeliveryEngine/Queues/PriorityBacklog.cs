@@ -39,6 +39,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     private long _droppedBelow;
     private bool _hasChanges;
 
+    /// <summary>Restores the backlog from its stored state.</summary>
     /// <param name="range">The offsets that may be open.</param>
     public PriorityBacklog(int priorityMax, DeclaredNotes stored, (long Start, long End) range)
     {
@@ -75,7 +76,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
     public override long SizeBytes =>
         ((long)_priorities.Length * sizeof(ushort)) + ((long)_passed.Count * PassedBytes) + _doneAhead.SizeBytes;
 
-    /// <summary>-1 if no cursor has a record.</summary>
+    /// <summary>The highest priority that has a record; -1 if there is none.</summary>
     private int TopPriority => _counts.AsSpan().LastIndexOfAnyExcept(0);
 
     private long FirstCursor => Math.Min(EndOffset, Enumerable.Range(0, _cursors.Length).Min(CursorOf));
@@ -232,7 +233,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
             };
     }
 
-    /// <summary>Frees the memory of a backlog that is gone.</summary>
+    /// <summary>Releases the spare memory left after the backlog has drained.</summary>
     public override void TrimExcess()
     {
         const int KeptCapacity = 4_096;
@@ -244,7 +245,7 @@ internal sealed class PriorityBacklog : Backlog, IBacklogSurvey
 
     private long CursorOf(int priority) => _counts[priority] > 0 ? _cursors[priority] : Math.Max(_cursors[priority], EndOffset);
 
-    /// <summary>Removes the record at a cursor, moves that on to the next one, and returns the offset of the record.</summary>
+    /// <summary>Removes the record at a priority's cursor, advances the cursor, and returns the record's offset.</summary>
     private long Pass(int priority)
     {
         var offset = _cursors[priority];

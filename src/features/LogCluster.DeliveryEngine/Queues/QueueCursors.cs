@@ -48,6 +48,7 @@ public sealed class QueueCursors
     /// <summary>The number of matches that each cursor may read ahead.</summary>
     internal int ReadAheadCount => Math.Clamp(DeliveryWindow.OpenRecordsMax / Count, 4, 1_000);
 
+    /// <summary>Opens a cursor on the queue.</summary>
     /// <param name="selects">False for a browser, which changes no record.</param>
     public QueueCursor Open(bool selects)
     {

@@ -14,26 +14,26 @@ public sealed record QueueDeclaration(IMessageFormat Format)
     /// <summary>The user that declared it; null if that is not known.</summary>
     public Principal? Declarer { get; init; }
 
-    /// <summary>The highest priority that it tells apart; 0 if it ignores priorities.</summary>
+    /// <summary>The highest priority that the queue distinguishes; 0 if it ignores priorities.</summary>
     public int PriorityMax { get; init; }
 
     public long? TtlMs { get; init; }
 
-    /// <summary>A message may be delivered so many times.</summary>
+    /// <summary>The declared maximum number of deliveries per message, or null.</summary>
     public int? DeliveryLimit { get; init; }
 
     /// <summary>The limit if neither the declaration nor the group names one; null if the queue then counts no deliveries.</summary>
     public int? DefaultDeliveryLimit { get; init; }
 
-    /// <summary>Null if only the keys of the group can delay a message that comes back.</summary>
+    /// <summary>The redelivery delay; null if only the group settings can delay a requeued message.</summary>
     public RetryDelay? RetryDelay { get; init; }
 
     public LengthLimit? Length { get; init; }
 
-    /// <summary>Its dead letters go to other queues.</summary>
+    /// <summary>Whether the queue routes its dead letters to other queues.</summary>
     public bool RoutesDeadLetters { get; init; }
 
-    /// <summary>It has no consumers, and all its messages leave as dead letters do.</summary>
+    /// <summary>Whether the queue has no consumers, and forwards all messages through the dead-letter path.</summary>
     public bool ForwardsAll { get; init; }
 
     /// <summary>
@@ -44,7 +44,7 @@ public sealed record QueueDeclaration(IMessageFormat Format)
         : Length is not null ? "a queue with a length limit must scan its whole backlog"
         : null;
 
-    /// <summary>INVALID_CONFIG if a new value for a key of its group contradicts it, and so would have no effect.</summary>
+    /// <summary>Returns INVALID_CONFIG if a new group setting contradicts this declaration, and so would have no effect.</summary>
     public Fault? FaultOfGroupKeys(IEnumerable<(string Key, string? Value)> values)
     {
         foreach (var (key, value) in values)
@@ -73,7 +73,7 @@ public sealed record QueueDeclaration(IMessageFormat Format)
 /// <param name="DropsHead">The queue gives up its first messages to keep the limit. Otherwise its writers ask for room.</param>
 public sealed record LengthLimit(long CountMax, long BytesMax, bool DropsHead);
 
-/// <summary>Knows where the records of a declared queue have their properties. Thread-safe.</summary>
+/// <summary>Extracts message properties from the records of a declared queue. Thread-safe.</summary>
 public interface IMessageFormat
 {
     /// <summary>Reads the time, the TTL and the priority of a message. Any producer may have written the record.</summary>
@@ -85,7 +85,7 @@ public interface IMessageFormat
 /// </summary>
 public interface IQueueDeclarations
 {
-    /// <summary>Changes whenever <see cref="Find"/> may have another result for the same metadata.</summary>
+    /// <summary>A version that changes whenever <see cref="Find"/> may return a different result for the same metadata.</summary>
     long Version { get; }
 
     bool IsDeclared(string groupId);
@@ -93,6 +93,9 @@ public interface IQueueDeclarations
     /// <summary>Whether the topic was made for a declared queue, and ends with it.</summary>
     bool OwnsTopic(string topic);
 
-    /// <summary>Null if the group is not declared, or while this node has not learned its declaration.</summary>
+    /// <summary>
+    /// Returns the queue declaration of a share group. Null if the group is not declared, or while this node has not learned its
+    /// declaration.
+    /// </summary>
     QueueDeclaration? Find(string groupId);
 }

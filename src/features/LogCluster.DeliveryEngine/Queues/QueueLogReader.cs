@@ -18,20 +18,25 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <param name="loaded">Signalled when records that a read has missed have arrived from the bucket.</param>
 public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, QueueRules rules, IOffsetWaiter loaded)
 {
-    /// <summary>A small compressed record may be a thousand times larger in memory, and each queue may hold a copy.</summary>
+    /// <summary>
+    /// The size limit of a decompressed record copy. A small compressed record may be a thousand times larger in memory, and each queue may
+    /// hold a copy.
+    /// </summary>
     private const int InflatedCopyBytesMax = 16 << 20;
 
     private static int ScanBytes => Knob.Of(128 << 10);
 
     private readonly LeaderEpoch _epoch = partition.Leadership.Epoch;
 
-    /// <summary>The last batch that a scan did not have to look into. A small window gets the rest of it without another read.</summary>
+    /// <summary>
+    /// The last batch that a scan did not need to unpack. A small window admits its remaining records without another read.
+    /// </summary>
     private SourceBatch? _uniform;
 
     /// <summary>The last download whose monitor it waits on.</summary>
     private OffsetMonitor? _loading;
 
-    /// <summary>A read has missed records that are on their way from the bucket.</summary>
+    /// <summary>Whether a read is waiting for a download from the object store.</summary>
     public bool IsLoading => _loading is { Current: 0, IsClosed: false };
 
     public long EndFor(ScanSettings settings) => settings.ReadsCommitted ? partition.LastStableOffset : partition.HighWatermark.Current;
@@ -97,6 +102,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         }
     }
 
+    /// <summary>Admits the batches of one log read to the window.</summary>
     /// <param name="isVerified">Set if the bytes are one batch with a valid checksum.</param>
     private ErrorCode AdmitAll(ReadOnlySpan<byte> batches, in PartitionRead read, DeliveryWindow window, int wanted, ref bool isVerified)
     {
@@ -178,7 +184,10 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return ErrorCode.None;
     }
 
-    /// <summary>The window only has to wait for records that are pending, and notices by itself those that retention has removed.</summary>
+    /// <summary>
+    /// Returns the error of a read. Pending downloads and deleted offsets are not errors: the window waits for downloads, and detects
+    /// retention itself.
+    /// </summary>
     private static ErrorCode ErrorOf(in PartitionRead read) =>
         read.Error == ErrorCode.OffsetOutOfRange || read.IsPending ? ErrorCode.None : read.Error;
 
@@ -202,7 +211,9 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         return partition.HasOtherInSync ? ErrorCode.KafkaStorageError : ErrorCode.CorruptMessage;
     }
 
-    /// <summary>Looks into a batch only if the window needs the facts of its records, or compaction has removed some.</summary>
+    /// <summary>
+    /// Admits a batch to the window. Unpacks it only if the window needs per-record facts, or compaction has removed records.
+    /// </summary>
     /// <param name="position">The scan has met no record from here on, so a gap between here and the next one is real.</param>
     private void Admit(in RecordBatchView batch, long position, DeliveryWindow window)
     {
@@ -255,7 +266,7 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         };
     }
 
-    /// <summary>The broker ignores a header that is not a number.</summary>
+    /// <summary>Returns the TTL in a record's headers, or <c>long.MaxValue</c>. The broker ignores a header that is not a number.</summary>
     private static long TtlHeaderOf(in RecordView record)
     {
         var ttlMs = long.MaxValue;
@@ -271,16 +282,17 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
     }
 
     /// <summary>
-    /// The batches of acquired records, which the caller then owns; all or none, because a member acknowledges missing records as gaps,
-    /// which archives them. If the records are less than half of their batches, the member gets excerpts instead.
+    /// Reads the batches of acquired records, which the caller then owns. Returns all or none, because a member acknowledges missing
+    /// records as gaps, which archives them. If the records are less than half of their batches, the member gets excerpts instead.
     /// </summary>
     public RecordData? Read(Acquisition acquisition) => Read(acquisition.Records, acquisition.SizeBytes, allowsExcerpts: true);
 
-    /// <summary>The same for any records, in ascending order.</summary>
+    /// <summary>Reads the batches of the given records, which must be in ascending order. Returns all or none.</summary>
     /// <param name="allowsExcerpts">False always returns whole batches.</param>
     public RecordData? Read(List<OpenRecord> records, bool allowsExcerpts = true) =>
         Read(records, records.DistinctBy(record => record.Batch.BaseOffset).Sum(record => record.Batch.SizeBytes), allowsExcerpts);
 
+    /// <summary>Reads the given records as whole batches or as excerpts.</summary>
     /// <param name="batchBytes">The size of their batches.</param>
     private RecordData? Read(List<OpenRecord> wanted, int batchBytes, bool allowsExcerpts)
     {
@@ -297,7 +309,10 @@ public sealed class QueueLogReader(Partition partition, BatchExcerpts excerpts, 
         }
     }
 
-    /// <summary>Null if a batch has no excerpt, or if the excerpts are larger than the compressed batches.</summary>
+    /// <summary>
+    /// Builds batches that contain only the wanted records. Null if a batch has no excerpt, or if the excerpts are larger than the
+    /// compressed batches.
+    /// </summary>
     private byte[]? ReadExcerpts(List<OpenRecord> wanted, int batchBytes)
     {
         var joined = new ArrayBufferWriter<byte>();

@@ -11,6 +11,7 @@ public sealed class QueueMetrics
     private readonly Counter<long> _dead;
     private readonly Counter<long> _lost;
 
+    /// <summary>Registers the queue metrics.</summary>
     /// <param name="groupsMax">Further groups share one label.</param>
     public QueueMetrics(Meter meter, SharePartitionTable queues, int groupsMax)
     {

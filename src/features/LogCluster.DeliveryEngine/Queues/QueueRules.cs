@@ -11,48 +11,54 @@ public class QueueRules
 {
     public static readonly QueueRules Default = new();
 
-    /// <summary>A member whose lock has expired must not decide about a record that another one works on.</summary>
+    /// <summary>
+    /// Returns whether a member may acknowledge a record. After its lock expires, another member may be processing that record.
+    /// </summary>
     public virtual bool MayAcknowledge(string holder, string member) => holder == member;
 
-    /// <summary>A member has its record alone for the whole lock duration.</summary>
+    /// <summary>Returns when a new lock expires. The member holds the record exclusively until then.</summary>
     public virtual long LockEndMs(long monotonicMs, int lockMs) => monotonicMs + lockMs;
 
     public virtual bool HasAttemptsLeft(int deliveryCount, int limit) => deliveryCount < limit;
 
-    /// <summary>The next leader must not skip a record that is still open.</summary>
+    /// <summary>Returns the start offset to store. The next leader must not skip a record that is still open.</summary>
     public virtual long StartOffset(long? firstOpen, long endOffset) => firstOpen ?? endOffset;
 
-    /// <summary>A delivery is stored before the member gets it, so the next leader knows which keys are in work.</summary>
+    /// <summary>Whether a delivery is stored before it is sent, so that the next leader knows which keys are being processed.</summary>
     public virtual bool StoresDeliveries => true;
 
-    /// <summary>The stored count lacks the running attempt, so a failover uses none.</summary>
+    /// <summary>
+    /// Returns the delivery count to store for a locked record. It excludes the current attempt, so a failover consumes no attempt.
+    /// </summary>
     public virtual int StoredCountWhileHeld(int deliveryCount) => deliveryCount - 1;
 
-    /// <summary>A lock that ends because of the broker uses no attempt.</summary>
+    /// <summary>Whether a lock that expires because of the broker is exempt from the delivery count.</summary>
     public virtual bool ExcusesLocks => true;
 
-    /// <summary>After a truncation new records get old offsets, which must not count as done.</summary>
+    /// <summary>Whether the state is truncated with the log. New records then reuse old offsets, which must not count as done.</summary>
     public virtual bool FollowsTruncation => true;
 
     public virtual bool Stores(DeliveryState state) => true;
 
     public virtual bool WaitsForEarlierOfKey => true;
 
-    /// <summary>A record stays for its whole TTL, which its own can shorten.</summary>
+    /// <summary>Returns a record's effective TTL: the lower of its own TTL and the queue TTL.</summary>
     public virtual long TtlMs(long ofRecord, long ofQueue) => Math.Min(ofRecord, ofQueue);
 
-    /// <summary>A queue that drops its head keeps as many records as its limit allows.</summary>
+    /// <summary>Returns whether a queue exceeds its length limit. A queue exactly at the limit drops nothing.</summary>
     public virtual bool IsTooLong((long Count, long Bytes) room) => room.Count < 0 || room.Bytes < 0;
 
     public virtual bool OrdersByPriority => true;
 
-    /// <summary>A record below the delivery mark of a former leader counts as redelivered.</summary>
+    /// <summary>Whether records below a former leader's delivery mark count as redelivered.</summary>
     public virtual bool FlagsInherited => true;
 
-    /// <summary>A consumer gets a record only when the next leader would flag it as redelivered.</summary>
+    /// <summary>Whether a delivery waits until the next leader would flag its record as redelivered.</summary>
     public virtual bool WaitsForDeliveryMarks => true;
 
-    /// <summary>The state does not say when a backoff or a lock began, so a new leader waits for a whole one.</summary>
+    /// <summary>
+    /// Returns how long a new leader honors an inherited lock or backoff: the full duration, because its start time is not stored.
+    /// </summary>
     public virtual long WaitAfterLoadingMs(long wholeMs) => wholeMs;
 
     public ShippingRules Shipping { get; init; } = ShippingRules.Default;

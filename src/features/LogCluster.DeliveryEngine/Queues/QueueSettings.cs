@@ -16,21 +16,21 @@ public sealed record QueueSettings
 
     public int LockMs { get; init; } = 30_000;
 
-    /// <summary>A broker that holds up a member for longer has spoiled its attempt.</summary>
+    /// <summary>The broker delay above which a member's delivery attempt is not counted.</summary>
     public int StallMs => Math.Clamp(LockMs / 8, 1, 1_000);
 
     /// <summary>The records of one partition that may be acquired at a time.</summary>
     public int LocksMax { get; init; } = 2_000;
 
-    /// <summary>A record may be delivered so many times.</summary>
+    /// <summary>The maximum number of deliveries per record.</summary>
     public int DeliveryLimit { get; init; } = 5;
 
-    /// <summary>Each requeue by a consumer counts as a delivery, and not only the first.</summary>
+    /// <summary>Whether every consumer requeue counts as a delivery, rather than only the first.</summary>
     public bool CountsRequeues { get; init; }
 
     public long TtlMs { get; init; } = long.MaxValue;
 
-    /// <summary>Null without a limit.</summary>
+    /// <summary>The queue length limit; null if there is none.</summary>
     public LengthLimit? Length { get; init; }
 
     /// <inheritdoc cref="QueueDeclaration.RoutesDeadLetters"/>
@@ -53,28 +53,30 @@ public sealed record QueueSettings
     /// <summary>Limits the deliveries of the whole group; 0 for no limit.</summary>
     public int RecordsPerSecond { get; init; }
 
-    /// <summary>Takes the records that the group gives up; empty if it routes or drops them.</summary>
+    /// <summary>The group's dead-letter topic; empty if dead records are routed to queues or dropped.</summary>
     public string DeadLetterTopic { get; init; } = "";
 
-    /// <summary>The caller that has named that topic; null if it is not known.</summary>
+    /// <summary>The caller that configured the dead-letter topic; null if unknown.</summary>
     public Caller? Owner { get; init; }
 
-    /// <summary>The queue counts in this user's share of the memory: its declarer, or else the tenant of its group.</summary>
+    /// <summary>The user whose memory share is charged: the queue's declarer, or else the tenant of its group.</summary>
     public Principal Payer { get; init; } = Principal.Anonymous;
 
     public bool CopiesRecords { get; init; }
 
-    /// <summary>An operator has stopped its consumers. For members the coordinator does that.</summary>
+    /// <summary>Whether an operator has paused the queue's consumers. The group coordinator pauses share group members.</summary>
     public bool IsHeld { get; init; }
 
     public ScanSettings Scan { get; init; } = new();
 
     public bool IsDeclared => Scan.Format is not null;
 
-    /// <summary>Its dead records are left to a router, which also drops those that have waited for a route that is gone.</summary>
+    /// <summary>
+    /// Whether a router handles the dead records. The router also drops records whose route was removed while they waited.
+    /// </summary>
     public bool HasRouter => IsDeclared && DeadLetterTopic.Length == 0;
 
-    /// <summary>The pause after so many failed deliveries. That of a group doubles each time.</summary>
+    /// <summary>Returns the backoff in milliseconds after this many failed deliveries. A share group's backoff doubles each time.</summary>
     public long BackoffAfter(int deliveryCount) =>
         deliveryCount == 0 ? 0
         : RetryDelay is { } declared ? declared.MsAfter(deliveryCount, hasFailed: true)
@@ -116,6 +118,7 @@ public sealed record QueueSettings
     /// <summary>The settings of a declared queue that has no share group.</summary>
     public static QueueSettings Of(QueueDeclaration declaration) => new QueueSettings().With(declaration, hasOwnLimit: false);
 
+    /// <summary>Returns these settings with a queue declaration applied.</summary>
     /// <param name="hasOwnLimit">The group itself names a delivery limit. The node's default is not meant for a declared queue.</param>
     private QueueSettings With(QueueDeclaration declaration, bool hasOwnLimit)
     {
@@ -140,12 +143,12 @@ public sealed record QueueSettings
 /// <param name="ReadsTtl">The group lets records expire, so their times and the header with a TTL count.</param>
 public sealed record ScanSettings(bool ReadsCommitted = false, bool OrdersByKey = false, bool ReadsTtl = false)
 {
-    /// <summary>Null unless the queue is declared.</summary>
+    /// <summary>The message format; null unless the queue is declared.</summary>
     public IMessageFormat? Format { get; init; }
 
     /// <inheritdoc cref="QueueDeclaration.PriorityMax"/>
     public int PriorityMax { get; init; }
 
-    /// <summary>The window needs facts that only the single records have.</summary>
+    /// <summary>Whether scans must unpack batches, because the window needs per-record facts.</summary>
     public bool LooksIntoBatches => OrdersByKey || ReadsTtl || Format is not null;
 }

@@ -8,22 +8,22 @@ using LogCluster.Protocol.Rpc;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// Has new leaders load their queues, so that expiry, dead letters and metrics wait for no fetch. A leader does not know which groups read
-/// its partitions, but a share coordinator does. It asks the leader until that has read the state in its current epoch.
-/// It also notifies leaders of states that were reset or deleted, because a queue at rest does not ask. Thread-safe.
+/// Makes new leaders load their queues, so that expiry, dead letters and metrics need no fetch. Only the share coordinator knows which
+/// groups read a partition. It repeats the request until the leader has read the state in its current epoch. It also notifies leaders of
+/// reset or deleted states, because idle queues do not poll. Thread-safe.
 /// </summary>
 public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTable queues, QueueServices services) : IShareStateObserver
 {
-    /// <summary>Gives the leader time to apply the same metadata, and joins many changes into one round.</summary>
+    /// <summary>The initial delay, which lets the leader apply the same metadata and batches many changes into one round.</summary>
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>A leader of Kafka ignores the request, so the rounds may never end.</summary>
+    /// <summary>The maximum pause between rounds. A Kafka leader ignores the request, so the rounds may never end.</summary>
     private static readonly TimeSpan PauseMax = TimeSpan.FromSeconds(30);
 
     private readonly AsyncSignal _changes = new(services.Time);
     private readonly ConcurrentQueue<ShareKey> _replaced = [];
 
-    /// <summary>Call it when a partition may have another leader.</summary>
+    /// <summary>Schedules a round of load requests. Call it when a partition may have another leader.</summary>
     public void Wake() => _changes.Set();
 
     public void OnReplaced(ShareKey key)
@@ -61,6 +61,7 @@ public sealed class QueueStarter(ShareCoordinator coordinator, SharePartitionTab
             yield return key;
     }
 
+    /// <summary>Asks the leaders of these share partitions to load or verify their states.</summary>
     /// <param name="loads">False only has the queues that are loaded verify their states.</param>
     private async Task AskLeadersAsync(IEnumerable<ShareKey> keys, bool loads) =>
         await keys.Distinct()

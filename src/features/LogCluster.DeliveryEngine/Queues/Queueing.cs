@@ -12,16 +12,17 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <param name="Coordinator">The states that this node stores.</param>
 public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinator, SharePartitionTable Partitions) : IShareProgress
 {
-    /// <summary>The consumers of AMQP are no members, and without its state their queue would deliver everything again.</summary>
+    /// <summary>
+    /// The error for deleting an AMQP queue's group. AMQP consumers are not group members, and losing the state would redeliver every
+    /// message.
+    /// </summary>
     private static readonly Fault OwnedByQueue = new(ErrorCode.NonEmptyGroup, "The group belongs to an AMQP queue: delete that queue.");
 
     private static readonly Fault Consumed = new(ErrorCode.NonEmptyGroup, "The AMQP queue has consumers: stop them, or pause the group.");
 
     public ShareGroupService Groups => Services.Groups;
 
-    /// <summary>
-    /// Loads a queue that this node leads, at the request of its <see cref="QueueStarter"/>. The caller gets nothing of it.
-    /// </summary>
+    /// <summary>Starts loading a queue that this node leads, for the <see cref="QueueStarter"/>. Reveals nothing to the caller.</summary>
     public void Load(ShareKey key) => Partitions.Load(key);
 
     /// <inheritdoc cref="SharePartitionTable.Verify"/>
@@ -30,7 +31,9 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
     public Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked) =>
         StatesOfAsync(groupId, asked, wantsOutlines: false);
 
-    /// <summary>The summaries of some partitions, or with null of all. See <see cref="IShareStates.SummarizeAsync"/>.</summary>
+    /// <summary>
+    /// Returns the state summaries of the given partitions, or of all partitions for null. See <see cref="IShareStates.SummarizeAsync"/>.
+    /// </summary>
     public async Task<ShareProgress> StatesOfAsync(string groupId, IEnumerable<TopicPartition>? asked, bool wantsOutlines)
     {
         var (error, initialized) = await Groups.PartitionsOfAsync(groupId);
@@ -86,7 +89,10 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
             requester
         );
 
-    /// <summary>The coordinator refuses a reset beside members. Only the states know of the consumers of AMQP.</summary>
+    /// <summary>
+    /// Returns why an AMQP queue cannot be reset now, or null. The coordinator checks only for members; AMQP consumers appear only in the
+    /// share states.
+    /// </summary>
     private Fault? FaultOfReset(string groupId, ShareProgress progress)
     {
         if (!Services.Declarations.IsDeclared(groupId) || Services.Image.IsHeld(groupId))
@@ -97,7 +103,9 @@ public sealed record Queueing(QueueServices Services, ShareCoordinator Coordinat
             : null;
     }
 
-    /// <summary>A change must also work while the former states cannot be read. The history then lacks it.</summary>
+    /// <summary>
+    /// Runs a change, and records it in the group's history. If the former states are unreadable, the change runs but is not recorded.
+    /// </summary>
     /// <param name="targetOf">Gets the former start offset, and returns the new one; null if the partition stays as it is.</param>
     private async Task<Fault?> WithHistoryAsync(
         string groupId,

@@ -5,7 +5,7 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <param name="AfterReturn">It applies when a consumer has only given the message back.</param>
 public sealed record RetryDelay(long MinMs, long MaxMs, bool AfterFailure, bool AfterReturn)
 {
-    /// <summary>The delay grows by its minimum with each failed attempt.</summary>
+    /// <summary>Returns the redelivery delay in milliseconds, which grows by <c>MinMs</c> with each failed attempt.</summary>
     public long MsAfter(int failureCount, bool hasFailed) =>
         (hasFailed ? AfterFailure : AfterReturn) ? Math.Min(MinMs * Math.Max(1, failureCount), Math.Max(MinMs, MaxMs)) : 0;
 }

@@ -1,30 +1,30 @@
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>How a consumer ends its work on a record. The numbers travel between nodes.</summary>
+/// <summary>The outcome with which a consumer settles a record. The numeric values are part of the wire format.</summary>
 public enum Settlement : sbyte
 {
     Accepted,
     Rejected,
 
-    /// <summary>It goes back to its old place, and counts as delivered before.</summary>
+    /// <summary>The record returns to its original position, and counts as previously delivered.</summary>
     Requeued,
 
-    /// <summary>It goes back as it was, because it never reached a consumer.</summary>
+    /// <summary>The record returns to the queue unchanged, because it never reached a consumer.</summary>
     Unseen,
 
-    /// <summary>The log no longer has it.</summary>
+    /// <summary>The log no longer contains the record.</summary>
     Missing,
 
-    /// <summary>It goes back as a redelivery, but no attempt has failed.</summary>
+    /// <summary>The record is requeued as a redelivery, without counting a failed attempt.</summary>
     Returned,
 
-    /// <summary>It has expired if its own TTL has passed, and is otherwise rejected.</summary>
+    /// <summary>The record counts as expired if its own TTL has passed, and otherwise as rejected.</summary>
     Undeliverable,
 }
 
-/// <summary>What the kinds of <see cref="Settlement"/> have in common.</summary>
+/// <summary>Extension methods that classify a <see cref="Settlement"/>.</summary>
 public static class Settlements
 {
-    /// <summary>A client has seen the record, and puts it back.</summary>
+    /// <summary>Returns whether the outcome requeues a record that a client has received.</summary>
     public static bool IsRequeue(this Settlement outcome) => outcome is Settlement.Requeued or Settlement.Returned;
 }

@@ -27,18 +27,20 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public sealed class SharePartition : IOffsetWaiter
 {
-    /// <summary>A busy queue looks this often for expired records. One that rests does so no more often.</summary>
+    /// <summary>The interval between expiry checks of a busy queue, and the minimum interval for an idle queue.</summary>
     private const int TickMs = 1_000;
 
     private const int RestAfterMs = 3_000;
 
-    /// <summary>Consumers that hold records of a former leader attach within this time after the load.</summary>
+    /// <summary>The time after loading within which consumers that hold a former leader's records must attach.</summary>
     private const int AttachMsMax = 5_000;
 
-    /// <summary>A queue whose members fetch in vain asks this often whether its state still exists.</summary>
+    /// <summary>How often a queue with only empty fetches verifies that its state still exists.</summary>
     private const int VerifyIntervalMs = 30_000;
 
-    /// <summary>One without members relies on its coordinator to say so. But that notice may be lost, and Kafka sends none.</summary>
+    /// <summary>
+    /// The longest sleep of a queue without members. The coordinator's deletion notice may be lost, and Kafka sends none.
+    /// </summary>
     private const int SleepMsMax = 3_600_000;
 
     /// <summary>The memory of a loaded queue without records, with its loops and its part of a group.</summary>
@@ -62,7 +64,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>The number of completed writes.</summary>
     private readonly OffsetMonitor _stored;
 
-    /// <summary>Null until the state is loaded.</summary>
+    /// <summary>The delivery window; null until the state is loaded.</summary>
     private DeliveryWindow? _window;
 
     /// <summary>The last write. Its notes are not null once the window is loaded.</summary>
@@ -81,10 +83,10 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>When the loop runs next, unless the broker is in trouble.</summary>
     private long _loopDueMs;
 
-    /// <summary>A fetch has found nothing since <see cref="Offers"/> last advanced.</summary>
+    /// <summary>Whether a fetch has found no records since <see cref="Offers"/> last advanced.</summary>
     private bool _hasWaitingFetches;
 
-    /// <summary>When it rests, unless a holder gets records before.</summary>
+    /// <summary>When the queue becomes idle, unless it delivers records first.</summary>
     private long _restAtMs;
     private bool _wasConsumed;
     private volatile Action? _wakeConsumers;
@@ -123,7 +125,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// <inheritdoc cref="DeadRecords.InFlight"/>
     public QueueNotes.StoredShipment? InFlight => _window?.Dead.InFlight;
 
-    /// <summary>The memory of those dead letters, as records and as a batch.</summary>
+    /// <summary>The memory of the in-flight dead letters, as records and as a batch.</summary>
     public int ShipmentBytes { get; set; }
 
     /// <summary>Advances as long as there are dead letters to ship to the dead-letter topic.</summary>
@@ -132,7 +134,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>The share of its user in the budget for queues.</summary>
     public MemoryBudget Memory => _memory.Budget;
 
-    /// <summary>Its window is far larger than it could grow now. At rest it then gives up records that wait for their keys.</summary>
+    /// <summary>Whether the window is far larger than free memory now allows. An idle queue then evicts key-blocked records.</summary>
     public bool HasSurplus => _memory.Bytes > 2 * (Memory.FreeBytes + EmptyBytes);
 
     /// <summary>Advances when a fetch that found nothing should look again. New records advance the high watermark instead.</summary>
@@ -140,7 +142,7 @@ public sealed class SharePartition : IOffsetWaiter
 
     public bool IsClosed => _stored.IsClosed || !Source.Producing.CanAppendAs(Epoch);
 
-    /// <summary>False if another load would fail too: there is no state, or a later leader has it.</summary>
+    /// <summary>Whether to reload after closing. False if the state is missing or a later leader owns it.</summary>
     public bool NeedsSuccessor { get; private set; } = true;
 
     /// <inheritdoc cref="ShareStateStore.InheritedEndOffset"/>
@@ -149,7 +151,7 @@ public sealed class SharePartition : IOffsetWaiter
     /// <summary>All records below this offset are done, also for the next leader.</summary>
     public long StoredStartOffset => _state.StartOffset;
 
-    /// <summary>The simulator must not let other code overtake the calling thread.</summary>
+    /// <summary>Whether the calling thread holds the lock, so that the simulator must not interleave other code.</summary>
     internal bool IsLockHeld => _lock.IsHeldByCurrentThread;
 
     private long MonotonicMs => (long)_services.Time.GetElapsedTime(_createdAt).TotalMilliseconds;
@@ -186,14 +188,14 @@ public sealed class SharePartition : IOffsetWaiter
         _wakeConsumers?.Invoke();
     }
 
-    /// <summary>Wakes the loop if the group has other settings than in its last round.</summary>
+    /// <summary>Wakes the loop if the group's settings have changed since the last round.</summary>
     public void FollowSettings()
     {
         if (!ReferenceEquals(_roundSettings, Group.Settings))
             Wake();
     }
 
-    /// <summary>Has the loop look for work, as after a step of the wall clock.</summary>
+    /// <summary>Wakes the loop to check for work, for example after a wall clock jump.</summary>
     public void Wake() => _watch.Wake();
 
     void IOffsetWaiter.Signal(WaitOutcome outcome)
@@ -242,12 +244,12 @@ public sealed class SharePartition : IOffsetWaiter
 
     public void ReleaseAll(string memberId) => Change(window => window.Members.ReleaseAll(memberId));
 
-    /// <summary>The broker has hindered the member, so its current locks end without using an attempt.</summary>
+    /// <summary>Lets a member's current locks expire without counting an attempt, because the broker delayed the member.</summary>
     public void Excuse(string memberId) => Change(window => window.Members.Excuse(memberId));
 
     /// <summary>
-    /// Completes when the state is loaded and this leader has stored it; with false if it closes before. The caller must set
-    /// <see cref="ConsumerHolds.ClaimsEndMs"/> when its consumers have claimed their records.
+    /// Attaches consumers, and waits until this leader has loaded and stored the state. Returns false if the queue closes first. The caller
+    /// must set <see cref="ConsumerHolds.ClaimsEndMs"/> when its consumers have claimed their records.
     /// </summary>
     /// <param name="wake">Called, on any thread, when it closes, or somebody else changes what the consumers can get.</param>
     public async Task<bool> AttachConsumersAsync(Action wake)
@@ -293,7 +295,7 @@ public sealed class SharePartition : IOffsetWaiter
         return false;
     }
 
-    /// <summary>The exact delivery marks of a closed share partition, for its successor; null if the stored ones say no less.</summary>
+    /// <summary>Returns a closed share partition's exact delivery marks for its successor; null if the stored marks suffice.</summary>
     public MarksHandover? Handover()
     {
         Invariant.Check(_stored.IsClosed);
@@ -305,14 +307,14 @@ public sealed class SharePartition : IOffsetWaiter
         }
     }
 
-    /// <summary>Takes the exact marks of a former leader, if that has made the last write before the load.</summary>
+    /// <summary>Applies a former leader's exact marks, if that leader made the last write before the load.</summary>
     public void ApplyHandover(MarksHandover handover)
     {
         if (_state.WasLastWrittenBy(handover))
             Change(window => window.Marks?.Narrow(handover.Marks));
     }
 
-    /// <summary>Checks that the state was not reset or deleted, which may happen while the group has no member.</summary>
+    /// <summary>Schedules a check for a reset or deletion of the state, which may happen while the group has no members.</summary>
     public void Verify() => Change(_ => _verifyAtMs = 0);
 
     /// <summary>The first records that wait for the dead-letter topic, by offset.</summary>
@@ -458,11 +460,11 @@ public sealed class SharePartition : IOffsetWaiter
         return error;
     }
 
-    /// <summary>The group has other settings for the records that enter the window.</summary>
+    /// <summary>Returns whether the group's scan settings have changed since the window was loaded.</summary>
     private bool IsOutdated(DeliveryWindow window) =>
         Group.Settings.Scan != window.Settings.Scan || Source.Settings.SuspendsExpiry != window.SuspendsExpiry;
 
-    /// <summary>An outdated window is loaded again, but only when its locks have ended, because they may not be stored.</summary>
+    /// <summary>Returns whether to reload an outdated window now. Its locks must end first, because they may not be stored.</summary>
     private bool MustReload(DeliveryWindow window) => IsOutdated(window) && window is { Members.HeldCount: 0, HasChanges: false };
 
     /// <summary>Returns how long the loop may sleep. While there are locks, it runs often enough to notice a stall.</summary>
@@ -476,7 +478,7 @@ public sealed class SharePartition : IOffsetWaiter
         return TimeSpan.FromMilliseconds(sleepMs);
     }
 
-    /// <summary>Judged at the start of the loop's round, so that it shrinks the window before it sleeps.</summary>
+    /// <summary>Returns whether the queue was idle when this round began, so that the loop shrinks the window before sleeping.</summary>
     private bool IsResting(DeliveryWindow window) => window.Members.HeldCount == 0 && _roundMs >= _restAtMs;
 
     private bool WaitsForRecords(DeliveryWindow window) => IsResting(window) && window is { AvailableCount: 0, HasRoom: true };
@@ -516,7 +518,7 @@ public sealed class SharePartition : IOffsetWaiter
         }
     }
 
-    /// <summary>Runs on the window at the current time, for anybody but the consumers. Returns the default before there is one.</summary>
+    /// <summary>Runs a non-consumer operation on the window at the current time. Returns the default until the window is loaded.</summary>
     private T? Use<T>(Func<DeliveryWindow, T> use)
     {
         lock (_lock)

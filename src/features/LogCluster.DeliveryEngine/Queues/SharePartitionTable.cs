@@ -76,7 +76,7 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         All.ForEach(queue => queue.Close());
     }
 
-    /// <summary>Looks for new settings, steps of the clock and lack of memory on behalf of all queues, so that they can sleep.</summary>
+    /// <summary>Watches for new settings, clock jumps and memory pressure for all queues, so that idle queues can sleep.</summary>
     private async Task WatchAsync()
     {
         var wallClock = new WallClockWatch(services.Time);
@@ -99,7 +99,9 @@ public sealed class SharePartitionTable(PartitionTable partitions, QueueServices
         }
     }
 
-    /// <summary>A share partition ends with the first of its loops that ends. A new one follows while there is a state to lead.</summary>
+    /// <summary>
+    /// Runs one loop of a share partition, which closes when any of its loops ends. It is reloaded while there is a state to lead.
+    /// </summary>
     private void Run(SharePartition queue, Func<Task> loop) =>
         RunAsync(queue, loop)
             .OnFailure(failure =>

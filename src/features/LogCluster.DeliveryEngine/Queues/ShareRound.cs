@@ -20,10 +20,10 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 public sealed class ShareRound : IOffsetWaiter
 {
-    /// <summary>Scattered batches are copied into one buffer, so a round takes no more.</summary>
+    /// <summary>The maximum record bytes per round, because scattered batches are copied into one buffer.</summary>
     private const int BytesMax = 4 << 20;
 
-    /// <summary>A waiting fetch looks this often whether its client is still there.</summary>
+    /// <summary>The interval at which a waiting fetch checks that its client is still connected.</summary>
     private static readonly TimeSpan ShortWaitMax = TimeSpan.FromSeconds(1);
 
     /// <summary>Checks access and quotas, and counts the traffic.</summary>
@@ -38,7 +38,7 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>The sender of this request.</summary>
     private readonly Client _client;
 
-    /// <summary>Outlasts the round. Another thread may end it at any moment.</summary>
+    /// <summary>The share session, which outlives the round. Another thread may close it at any time.</summary>
     private readonly ShareSession _session;
 
     /// <summary>The parts of the response, in its order.</summary>
@@ -53,10 +53,13 @@ public sealed class ShareRound : IOffsetWaiter
     /// <summary>The settings of the group; null until the round has opened a queue.</summary>
     private QueueSettings? _settings;
 
-    /// <summary>The group's rate has stopped the last attempt. No monitor announces tokens, so the round polls.</summary>
+    /// <summary>Whether the group's rate limit blocked the last attempt. No monitor announces tokens, so the round polls.</summary>
     private bool _lacksTokens;
 
-    /// <summary>Nothing may be acknowledged or acquired any more, because the response would not wait for its write.</summary>
+    /// <summary>
+    /// Whether the round is completing. Further acknowledgements and acquisitions are forbidden, because the response would not wait for
+    /// their write.
+    /// </summary>
     private bool _isCompleting;
 
     internal ShareRound(RecordContext node, ShareSessions sessions, MetadataCache metadata, Client client, ShareSession session)
@@ -105,7 +108,9 @@ public sealed class ShareRound : IOffsetWaiter
         outcome.Acknowledged = error == ErrorCode.None ? queue : null;
     }
 
-    /// <summary>Waits until some partition has records or an error. The client's quota may lower the limit of bytes.</summary>
+    /// <summary>
+    /// Acquires records, waiting until a partition has records or an error. The client's quota may lower the limit of bytes.
+    /// </summary>
     /// <param name="requestBytes">The size of the request, which a long wait holds in memory.</param>
     /// <param name="completeNow">Ends the wait as its timeout would.</param>
     public async Task AcquireAsync(AcquireLimits limits, int waitMsMax, int requestBytes, CancellationToken completeNow = default)
@@ -160,7 +165,7 @@ public sealed class ShareRound : IOffsetWaiter
         return watches;
     }
 
-    /// <summary>Afterwards the outcomes are final, and own their records.</summary>
+    /// <summary>Waits until the round's changes are stored. Afterwards the outcomes are final, and own their records.</summary>
     public async Task CompleteAsync(bool endsSession)
     {
         Invariant.Check(!_isCompleting);
@@ -252,7 +257,7 @@ public sealed class ShareRound : IOffsetWaiter
         return result;
     }
 
-    /// <summary>Checks the access each time, because a session outlasts changes of the ACLs.</summary>
+    /// <summary>Authorizes and opens a partition's queue. Access is checked each time, because ACLs may change during a session.</summary>
     private (ErrorCode Error, SharePartition? Queue) Open(TopicIdPartition id)
     {
         var topic = TopicKey.WithId(id.TopicId);
@@ -281,10 +286,10 @@ public sealed record ShareOutcome(TopicIdPartition Id)
     /// <summary>The queue that has applied its acknowledgements; null without any.</summary>
     internal SharePartition? Acknowledged { get; set; }
 
-    /// <summary>The wait until those are stored, if it began before the wait for records.</summary>
+    /// <summary>The task that stores the acknowledgements, if it started before the wait for records.</summary>
     internal Task<ErrorCode>? StoringAcknowledgements { get; set; }
 
-    /// <summary>The queue of <see cref="Taken"/>. After a new load it is not the one that was acknowledged.</summary>
+    /// <summary>The queue that supplied <see cref="Taken"/>. After a reload, it differs from <c>Acknowledged</c>.</summary>
     internal SharePartition? Source { get; set; }
 
     /// <summary>The lock on the records for the response; null without any.</summary>

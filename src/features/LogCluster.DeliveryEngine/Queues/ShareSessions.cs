@@ -12,16 +12,18 @@ using LogCluster.Node.Settings;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The only way by which a client takes records from a queue and acknowledges them, whatever its protocol: it has a session (KIP-932), and
-/// each of its requests is a <see cref="ShareRound"/>. A session is identified by group, member and principal, so any connection may
-/// use it. It ends with its final request, or with the connection that opened it. Thread-safe.
+/// Manages share sessions (KIP-932), through which members acquire and acknowledge records, whatever their protocol. Each request is a
+/// <see cref="ShareRound"/>. A session is identified by group, member and principal, so any connection may use it. It ends with its final
+/// request, or with the connection that opened it. Thread-safe.
 /// </summary>
 public sealed class ShareSessions(RecordContext node, SharePartitionTable queues, MetadataCache metadata, LiveConfig config)
 {
     public const int OpenEpoch = 0;
     public const int CloseEpoch = -1;
 
-    /// <summary>A gateway that waits for its client shows twice in this time that it is there.</summary>
+    /// <summary>
+    /// The silence after which a gateway counts as unresponsive. A gateway that waits for its client sends two heartbeats in this time.
+    /// </summary>
     public static readonly TimeSpan GatewaySilenceMax = TimeSpan.FromSeconds(1);
 
     private readonly int _sessionsMax = config.Current.GroupShareMaxShareSessions;
@@ -64,7 +66,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         return session.TryAdvance(epoch.Value) ? (ErrorCode.None, session) : (ErrorCode.InvalidShareSessionEpoch, null);
     }
 
-    /// <summary>Replaces the former session of the member. Null if the broker has too many sessions.</summary>
+    /// <summary>Opens a session, replacing the member's previous session. Returns null if the broker has too many sessions.</summary>
     private ShareSession? TryOpen(string groupId, string memberId, in Client client)
     {
         var connection = client.Connection;
@@ -81,7 +83,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         }
     }
 
-    /// <summary>Releases the records of the member.</summary>
+    /// <summary>Closes a session, and releases the member's records.</summary>
     /// <param name="mayStillWork">It has only lost its connection. Where keys are ordered, its locks then run to their end.</param>
     internal void End(ShareSession session, bool mayStillWork)
     {
@@ -116,7 +118,10 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         orphans.ForEach(session => End(session, mayStillWork: true));
     }
 
-    /// <summary>A gateway that hangs or is cut off holds up the acknowledgements of its client.</summary>
+    /// <summary>
+    /// Exempts the locks of a silent gateway's sessions from the delivery count. A hung or disconnected gateway delays its client's
+    /// acknowledgements.
+    /// </summary>
     private void ExcuseIfSilent(Connection ofGateway)
     {
         try
@@ -130,7 +135,7 @@ public sealed class ShareSessions(RecordContext node, SharePartitionTable queues
         }
     }
 
-    /// <summary>Sorted, because the order of hashes differs from run to run.</summary>
+    /// <summary>Returns a connection's sessions, sorted because hash order differs between runs.</summary>
     private List<ShareSession> SessionsOf(Connection connection) =>
         [
             .. _sessions

@@ -6,12 +6,14 @@ using LogCluster.Protocol;
 
 namespace LogCluster.DeliveryEngine.Queues;
 
-/// <summary>Reaches the share coordinator of a key, ours or Kafka's. Thread-safe.</summary>
+/// <summary>Routes share state requests to a key's coordinator, on a LogCluster or Kafka broker. Thread-safe.</summary>
 public sealed class ShareStateRouter(ShareCoordinator local, LeaderRouter router, TimeProvider time) : IShareStates
 {
     private const ErrorCode Unreachable = ErrorCode.CoordinatorNotAvailable;
 
-    /// <summary>The first group of a cluster creates the topic, whose leaders need a moment.</summary>
+    /// <summary>
+    /// The timeout for initializing states. A cluster's first group creates the state topic, whose leaders need time to start.
+    /// </summary>
     private static readonly TimeSpan InitializeTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
 

@@ -4,8 +4,8 @@ using LogCluster.Core;
 namespace LogCluster.DeliveryEngine.Queues;
 
 /// <summary>
-/// The state of a <see cref="SharePartition"/> at its coordinator. It loads that state into a window once, and then carries the writes.
-/// One call at a time; any thread may read the properties.
+/// Accesses the state of a <see cref="SharePartition"/> at its coordinator. It loads that state into a window once, and then carries the
+/// writes. One call at a time; any thread may read the properties.
 /// </summary>
 internal sealed class ShareStateStore(SharePartition queue, QueueServices services)
 {
@@ -80,18 +80,22 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         }
     }
 
-    /// <summary>Skips one serial number, because the last write of the predecessor may still be on its way.</summary>
+    /// <summary>
+    /// Returns the serial number after which this leader's writes continue. It skips one, because the predecessor's last write may be in
+    /// flight.
+    /// </summary>
     private static long LastSerialOf(ShareState loaded) => (loaded.Notes?.Serial ?? 0) + 1;
 
     /// <summary>
-    /// A declared queue restores its own state. Its deletion removes first the state, then the group, and last the topic.
+    /// Returns whether a missing state is unexpected. A declared queue restores its own state; its deletion removes the state, the group,
+    /// then the topic.
     /// </summary>
     private bool MustHaveState() =>
         services.Image.FindTopic(queue.Key.Partition.TopicId) is { } topic
         && !services.Declarations.IsDeclared(queue.Key.GroupId)
         && !(topic.Name == queue.Key.GroupId && services.Declarations.OwnsTopic(topic.Name));
 
-    /// <summary>Null if the log of a new group cannot be searched now.</summary>
+    /// <summary>Returns the start offset for a loaded state. Null if the log of a new group cannot be searched now.</summary>
     private async ValueTask<long?> FindStartOffsetAsync(ShareState state)
     {
         try
@@ -106,6 +110,7 @@ internal sealed class ShareStateStore(SharePartition queue, QueueServices servic
         }
     }
 
+    /// <summary>Creates the delivery window from a loaded state.</summary>
     /// <param name="endOffset">The state says nothing about the records from here on.</param>
     private DeliveryWindow WindowOf(ShareState state, long startOffset, long endOffset)
     {

@@ -6,10 +6,10 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// <summary>Carries the locks of a queue with ordered keys to the next leader, which must not give their keys to other members.</summary>
 internal static class StoredLocks
 {
-    /// <summary>No member has this id, so its locks run to their end.</summary>
+    /// <summary>The placeholder for an unknown lock holder. No member has this id, so its locks run to their end.</summary>
     public const string UnknownMember = "";
 
-    /// <summary>Limits the size of the state. Clients use ids of 22 characters.</summary>
+    /// <summary>The longest member id that is stored, which limits the state size. Clients use ids of 22 characters.</summary>
     private const int MemberIdLengthMax = 64;
 
     /// <summary>Joins the locks of each member into ranges.</summary>

@@ -10,19 +10,19 @@ namespace LogCluster.DeliveryEngine.Queues;
 /// </summary>
 internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
 {
-    /// <summary>A scan for a holder stops at so many available records, unless the holder wants more.</summary>
+    /// <summary>The number of available records at which a scan for a holder stops, unless the holder requests more.</summary>
     private const int ReadAheadRecords = 1_000;
 
-    /// <summary>With priorities, each write of the state lists the records that were read ahead.</summary>
+    /// <summary>The read-ahead limit of a priority queue, where each state write lists the records that were read ahead.</summary>
     private const int PriorityReadAheadRecords = 250;
 
-    /// <summary>Records that no holder waits for may expire one after the other, which must not take a read each.</summary>
+    /// <summary>The read-ahead without waiting holders, so that consecutive expiries do not each require a read.</summary>
     private const int ExpiryReadAheadRecords = 64;
 
     /// <summary>Limits the time under the lock when the log has nothing but aborted or expired records.</summary>
     private const int ScansPerCallMax = 8;
 
-    /// <summary>The last read has brought nothing, so another one at once would not either.</summary>
+    /// <summary>Whether the last read returned nothing, so that an immediate retry is pointless.</summary>
     public bool IsStalled { get; private set; }
 
     /// <summary>The number of records at which the window is as large as the memory that it leaves free.</summary>
@@ -32,7 +32,9 @@ internal sealed class WindowFeeder(QueueLogReader log, MemoryCharge memory)
         return (int)Math.Clamp(count, DeliveryWindow.OpenRecordsMin, (long)DeliveryWindow.OpenRecordsMax + window.UnlimitedCount);
     }
 
-    /// <summary>Reads some of the log, towards so many available records and all that a former leader knew.</summary>
+    /// <summary>
+    /// Reads part of the log, working towards the requested number of available records and all records that a former leader knew.
+    /// </summary>
     /// <returns>The errors of a consumer's read.</returns>
     public ErrorCode Fill(DeliveryWindow window, FillRequest request)
     {

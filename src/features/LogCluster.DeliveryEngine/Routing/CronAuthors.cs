@@ -6,18 +6,24 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// A cron message repeats in the name of its producer. A log does not say who has written a record, so the leader adds that as a header
-/// before the append.
+/// Records the producer of a cron message, on whose behalf it repeats. Logs do not store authors, so the leader adds a header before
+/// appending.
 /// </summary>
 internal static class CronAuthors
 {
     /// <summary>Limits a batch with a cron message before compression, because the leader builds it again.</summary>
     public const int BatchBytesMax = 16 << 20;
 
-    /// <summary>Null for a message from before this header, or from a client without a name on an open cluster.</summary>
+    /// <summary>
+    /// Returns a cron message's author. Returns null if the message predates the header, or came from an anonymous client on an open
+    /// cluster.
+    /// </summary>
     public static Caller? Author(this ExchangeMessage message) => Caller.TryParse(message.Text(QueueHeaders.CronAuthor));
 
-    /// <summary>Copies a batch with the author in each cron message, in place of any that it claims. Null if it is too large.</summary>
+    /// <summary>
+    /// Copies a batch, and sets the author header of each cron message, replacing any existing value. Returns null if the batch is too
+    /// large.
+    /// </summary>
     public static byte[]? Sign(in RecordBatchView batch, Caller author)
     {
         using var signed = new RecordBatchBuilder

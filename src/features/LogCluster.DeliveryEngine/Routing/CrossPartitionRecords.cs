@@ -19,7 +19,7 @@ namespace LogCluster.DeliveryEngine.Routing;
 internal static class CrossPartitionRecords
 {
     /// <summary>
-    /// Makes an instruction. Its value is the key of the messages that it concerns, and its own key only leads to the partition.
+    /// Creates a relayed instruction. Its value is the key of the affected messages; its own key only selects the partition.
     /// </summary>
     /// <param name="upToMs">It spares messages that were appended later.</param>
     public static ExchangeMessage Instruction(
@@ -40,7 +40,7 @@ internal static class CrossPartitionRecords
             Headers = [new() { Name = exchange.Settings.IdHeader, Value = original.Id }],
         }.With(original.AppendedMs, (QueueHeaders.Action, $"{action}".ToLowerInvariant()), (QueueHeaders.Relay, $"{upToMs}"));
 
-    /// <summary>Makes the delivery of a message that is due. A replacement keeps its action, because it is never a duplicate.</summary>
+    /// <summary>Creates the relay of a due message. A replacement keeps its action, because it is never a duplicate.</summary>
     public static ExchangeMessage Delivery(ExchangeMessage message)
     {
         var isReplacement = message.Text(QueueHeaders.Action) == "replace";
@@ -49,7 +49,7 @@ internal static class CrossPartitionRecords
         return relay;
     }
 
-    /// <summary>If the record is a relay of this exchange, gives it the headers, the place and the time of its original.</summary>
+    /// <summary>Restores the original headers, position and time of a record that this exchange has relayed.</summary>
     public static void Unwrap(ExchangeMessage message, string exchange)
     {
         if (
@@ -64,7 +64,7 @@ internal static class CrossPartitionRecords
         (message.RelayedFrom, message.Offset, message.AppendedMs) = (hop.Exchange.Partition, hop.Offset, appendedMs);
     }
 
-    /// <summary>Makes the relay of a delivery an ordinary message again. False for an instruction.</summary>
+    /// <summary>Converts a relayed delivery back to an ordinary message. Returns false for an instruction.</summary>
     public static bool TryTakeBack(ExchangeMessage relay)
     {
         Invariant.Check(relay.Headers[^1].Name == QueueHeaders.Relay);

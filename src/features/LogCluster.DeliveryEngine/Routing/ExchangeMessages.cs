@@ -11,7 +11,10 @@ internal static class ExchangeMessages
     private const int NotPreparedChecks = -1;
     private const int AbandonedChecks = int.MaxValue;
 
-    /// <summary>The stored field <see cref="ExchangeMessage.Checks"/> holds the state together with the number of check-backs.</summary>
+    /// <summary>
+    /// Returns the state of a message. The stored field <see cref="ExchangeMessage.Checks"/> holds the state together with the number of
+    /// check-backs.
+    /// </summary>
     public static MessageState State(this ExchangeMessage message) =>
         message.Checks switch
         {

@@ -3,18 +3,19 @@ using System.Collections.Immutable;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// The bindings of a headers exchange. One that needs any of its conditions is filed under each of them. One that needs all is filed under
-/// the rarest, and checked when a message meets that. Immutable.
+/// Indexes the bindings of a headers exchange. A match-any binding is indexed under each condition. A match-all binding is indexed under
+/// its rarest condition, and evaluated when a message meets that condition. Immutable.
 /// </summary>
 public sealed class HeaderIndex<TBinding>
     where TBinding : notnull
 {
-    /// <summary>Every message meets it.</summary>
+    /// <summary>The condition that every message meets.</summary>
     private static readonly HeaderCondition Always = new(Name: null, Value: null);
 
     private readonly ImmutableSetsByKey<HeaderCondition, TBinding> _filed;
     private readonly ImmutableDictionary<TBinding, HeaderCondition[]> _required;
 
+    /// <summary>Creates an empty index.</summary>
     /// <param name="order">The order in which the bindings of one condition match.</param>
     public HeaderIndex(IComparer<TBinding> order)
         : this(new(order), ImmutableDictionary<TBinding, HeaderCondition[]>.Empty) { }
@@ -37,7 +38,7 @@ public sealed class HeaderIndex<TBinding>
             _required.Remove(binding)
         );
 
-    /// <summary>Adds the bindings that match a message with these headers, some perhaps twice, unless the work is exceeded.</summary>
+    /// <summary>Adds the bindings that match these headers, possibly with duplicates. Stops at the work limit.</summary>
     public void Match(IEnumerable<(string Name, string? Value)> headers, List<TBinding> matches, RoutingWork work)
     {
         HashSet<HeaderCondition> met = [Always];

@@ -26,7 +26,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
 
     private const int HeadersMax = 10_000;
 
-    /// <summary>A delivery counts so much for the two lengths of a header.</summary>
+    /// <summary>The bytes counted for the two length fields of each header in a delivery.</summary>
     private const int OutgoingHeaderBytes = 10;
 
     /// <summary>The delays that <c>x-delay-level</c> selects, as in RocketMQ.</summary>
@@ -52,7 +52,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         7_200,
     ];
 
-    /// <summary>Frameworks keep the id of a message when they retry it, and count the attempt in one of these.</summary>
+    /// <summary>The headers in which frameworks count attempts when they retry a message with the same id.</summary>
     private static readonly HashSet<string> AttemptHeaders = new(StringComparer.Ordinal)
     {
         QueueHeaders.RedriveOf,
@@ -189,19 +189,22 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
     }
 
     /// <summary>
-    /// Room for the headers of a delivery and of a dead letter, so that a target with the same limit takes every record. An earlier
-    /// exchange may have used some.
+    /// Returns the bytes reserved for delivery and dead-letter headers, so that a target with the same limit accepts every record. An
+    /// earlier exchange may have used part of this reserve.
     /// </summary>
     private int ReservedBytes(ExchangeMessage message) =>
         (Math.Min(4_096, recordBytesMax / 2) / (message.Find(QueueHeaders.Origin) is null ? 1 : 2))
         + (message.Headers.Count * OutgoingHeaderBytes);
 
-    /// <summary>Another exchange has delivered the message, or it is the dead letter of a queue.</summary>
+    /// <summary>Returns whether the message came from another exchange, or is a queue's dead letter.</summary>
     private bool IsForwarded(ExchangeMessage message) =>
         message.Headers is [.., var last]
         && (HopOf(last)?.Target == exchange || last.Name.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal));
 
-    /// <summary>A forwarded message is only data: its producer need not have any permission on this exchange.</summary>
+    /// <summary>
+    /// Parses a message's action header. A forwarded message is always a plain send, because its producer may have no permission on this
+    /// exchange.
+    /// </summary>
     private ExchangeAction ActionOf(ExchangeMessage message)
     {
         return message.Text(QueueHeaders.Action) switch
@@ -217,6 +220,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         };
     }
 
+    /// <summary>Sets a message's due time and schedule from its headers.</summary>
     /// <param name="last">The index of the last header that sets a time.</param>
     private static void ReadTiming(ExchangeMessage message, int last, long appendedMs)
     {
@@ -244,7 +248,7 @@ public sealed class InstructionReader(string exchange, ExchangeSettings settings
         header.Name is QueueHeaders.Origin or QueueHeaders.RedriveOf
         || header.Name.StartsWith(QueueHeaders.DeadLetterPrefix, StringComparison.Ordinal);
 
-    /// <summary>Null for a header that sets no delay, or an invalid one.</summary>
+    /// <summary>Returns the due time that a header sets; null if it sets no valid delay.</summary>
     private static long? DueMsOf(ExchangeMessage.Header header, long appendedMs)
     {
         if (!QueueHeaders.IsTiming(header.Name))

@@ -20,6 +20,7 @@ public sealed class PatternTree<TBinding>
     private readonly ImmutableSortedSet<TBinding> _none;
     private readonly Branch _root;
 
+    /// <summary>Creates an empty tree.</summary>
     /// <param name="order">The order in which the bindings of one pattern match.</param>
     public PatternTree(IComparer<TBinding> order)
     {
@@ -34,7 +35,7 @@ public sealed class PatternTree<TBinding>
     /// <summary>Removes a binding that was added with this pattern.</summary>
     public PatternTree<TBinding> Without(string pattern, TBinding binding) => Change(pattern, bindings => bindings.Remove(binding));
 
-    /// <summary>Adds the bindings that match any of the keys, each one once, unless the work is exceeded.</summary>
+    /// <summary>Adds each binding that matches any of the keys once. Stops at the work limit.</summary>
     public void Match(List<string> keys, List<TBinding> matches, RoutingWork work)
     {
         var reached = keys is [var only]
@@ -99,6 +100,7 @@ public sealed class PatternTree<TBinding>
 
     private static string[] WordsOf(string key) => key.Length == 0 ? [] : key.Split('.');
 
+    /// <summary>A trie node, with the bindings whose patterns end here.</summary>
     /// <param name="Words">The children for all words but the two wildcards.</param>
     private sealed record Branch(bool IsHash, ImmutableSortedSet<TBinding> Bindings, ImmutableDictionary<string, Branch> Words)
     {
@@ -116,6 +118,7 @@ public sealed class PatternTree<TBinding>
                 _ => Words.GetValueOrDefault(word),
             };
 
+        /// <summary>Returns a copy of this branch with the child for a word replaced.</summary>
         /// <param name="child">Null removes it.</param>
         public Branch With(string word, Branch? child) =>
             word switch

@@ -15,12 +15,12 @@ public sealed class Router(ExchangeSettings settings)
     private const string MatchAny = "x-match=any";
     private const string MatchAll = "x-match=all";
 
-    /// <summary>The indexes name a binding by its place in this list.</summary>
+    /// <summary>The target topic of each binding. The indexes identify a binding by its position in this list.</summary>
     private readonly string[] _topics = [.. settings.Bindings.Select(binding => binding.Topic)];
     private readonly string[] _all = [.. settings.Bindings.Select(binding => binding.Topic).Distinct(StringComparer.Ordinal)];
     private readonly Action<ExchangeMessage, List<int>, RoutingWork>? _match = IndexOf(settings);
 
-    /// <summary>Changes with every setting that could give an unroutable message a place.</summary>
+    /// <summary>A hash of all settings that could make an unroutable message routable.</summary>
     public long Hash { get; } =
         Crc32C.Compute(
             Encoding.UTF8.GetBytes(
@@ -82,7 +82,7 @@ public sealed class Router(ExchangeSettings settings)
         }
     }
 
-    /// <summary>No message meets a pair without a value.</summary>
+    /// <summary>Parses a name=value pair as a header condition. A pair without a value matches no message.</summary>
     private static HeaderCondition ConditionOf(string pair) =>
         pair.Split('=', 2) is [var name, var value] ? new(name, value) : new(null, pair);
 

@@ -6,24 +6,24 @@ using LogCluster.Metadata.Images;
 namespace LogCluster.DeliveryEngine.Routing;
 
 /// <summary>
-/// Makes those who cause costly routing pause for it, so that each gets only a part of one thread. It needs no quota to be set. Ordinary
-/// messages are free, and take no lock. Thread-safe.
+/// Throttles users who cause costly routing, so that each uses only part of one thread. No quota needs to be configured. Ordinary messages
+/// are not charged, and take no lock. Thread-safe.
 /// </summary>
 public sealed class RoutingThrottle(TimeProvider time)
 {
     private const int StepsPerMs = 5_000;
 
-    /// <summary>A debt that is paid within this time causes no pause.</summary>
+    /// <summary>The burst allowance: routing work up to this duration causes no throttling.</summary>
     private const int BurstMs = 50;
 
     private static readonly Quota ForEachPayer = new(new(User: QuotaEntity.Default), "routing", StepsPerMs * 1_000);
 
     private readonly Lock _lock = new();
 
-    /// <summary>When the debt of each payer is paid, on the monotonic clock.</summary>
+    /// <summary>The monotonic time at which each payer's charged work is paid off.</summary>
     private readonly QuotaAccounts<StrongBox<double>> _paidAtMs = new(() => new(), (paid, monotonicMs) => paid.Value < monotonicMs);
 
-    /// <summary>Adds to a debt, and returns for how many ms the payer must route nothing more.</summary>
+    /// <summary>Charges routing work to a payer, and returns the throttle time in milliseconds.</summary>
     /// <param name="steps">See <see cref="RoutingWork.ChargedSteps"/>.</param>
     public long Charge(string payer, long steps)
     {

@@ -6,25 +6,25 @@ namespace LogCluster.DeliveryEngine.Routing;
 /// </summary>
 public sealed class RoutingWork(long stepsMax)
 {
-    /// <summary>Hashing or decoding so many bytes of a key or a header costs as much as one step.</summary>
+    /// <summary>The number of key or header bytes whose hashing or decoding counts as one step.</summary>
     private const int ReadCostDivisor = 8;
 
-    /// <summary>These cost about as much as the rest of a publish.</summary>
+    /// <summary>The steps per message that are not charged. They cost about as much as the rest of a publish.</summary>
     public const int FreeSteps = 1_000;
 
     private long _steps;
     private long _selectorSteps;
 
-    /// <summary>The match has stopped early, so its result is incomplete and must not be used.</summary>
+    /// <summary>Whether matching stopped at the work limit. Its result is then incomplete and must not be used.</summary>
     public bool IsExceeded => _steps > stepsMax;
 
     /// <summary>The steps beyond those that any message may take; see <see cref="RoutingThrottle"/>.</summary>
     public long ChargedSteps => Math.Max(0, _steps - FreeSteps) + Math.Max(0, _selectorSteps - stepsMax);
 
-    /// <summary>False if the caller must stop instead.</summary>
+    /// <summary>Counts steps. Returns false if the limit is exceeded, and the caller must stop.</summary>
     public bool TrySpend(long steps) => (_steps += steps) <= stepsMax;
 
-    /// <summary>The same for reading a key or headers of this size.</summary>
+    /// <summary>Counts the work of reading a key or headers of this size. Returns false if the limit is exceeded.</summary>
     public bool TryRead(int bytes) => TrySpend(1 + (bytes / ReadCostDivisor));
 
     /// <summary>

@@ -14,7 +14,7 @@ using LogCluster.Rules;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>
-/// A topic that the cluster writes to. It tells in advance which records the topic refuses, so they take no others with them.
+/// A topic that the cluster writes to. It predicts which records the topic rejects, so that they do not fail a whole batch.
 /// </summary>
 internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settings)
 {
@@ -22,7 +22,7 @@ internal sealed record DeliveryTarget(TopicImage Topic, PartitionSettings Settin
     public int BatchBytesMax =>
         Math.Min(Settings.Validation.MessageBytesMax, Settings.Log.SegmentBytes) - RecordBatchLayout.HeaderSizeBytes;
 
-    /// <summary>Each partition has a leader, and enough replicas in sync.</summary>
+    /// <summary>Whether every partition has a leader and enough in-sync replicas.</summary>
     public bool IsWritable =>
         Topic.Partitions.Values.All(one =>
             one.Leader != NodeId.None && one.InSyncReplicas.Length >= Math.Min(Settings.MinInSyncReplicas, one.Replicas.Length)

@@ -21,7 +21,7 @@ public sealed class InternalProducer(
 {
     private const int RetryPauseMs = 200;
 
-    /// <summary>The guards for the work that comes before a write.</summary>
+    /// <summary>Checks owner permissions for the work that precedes a write.</summary>
     public OwnerGuard Owners => owners;
 
     public MetadataImage Image => replication.Image;
@@ -63,14 +63,14 @@ public sealed class InternalProducer(
     }
 }
 
-/// <summary>The cluster, as a <see cref="Shipper"/> sees it.</summary>
+/// <summary>The cluster operations that a <see cref="Shipper"/> needs to produce records.</summary>
 public interface IInternalProducer
 {
     MetadataImage Image { get; }
 
     RunningShippers Shippers { get; }
 
-    /// <summary>The id of a new producer. Null, after a pause, while no controller responds.</summary>
+    /// <summary>Allocates a producer id. Returns null, after a backoff, if no controller responds.</summary>
     Task<long?> TryBeginAsync();
 
     /// <summary>Makes one attempt with acks=all, and returns the error of that Produce.</summary>
@@ -92,7 +92,9 @@ public sealed record OutgoingRecord(
     /// <summary>The room for the lengths and deltas of a record, or for the lengths of three headers.</summary>
     private const int OverheadBytes = 30;
 
-    /// <summary>The codec of the batch that begins with it. A record that fits its target only compressed travels alone.</summary>
+    /// <summary>
+    /// The compression codec of a batch that begins with this record. A record that fits its target only compressed travels alone.
+    /// </summary>
     public CompressionCodec Codec { get; init; }
 
     public int SizeBytesMax =>

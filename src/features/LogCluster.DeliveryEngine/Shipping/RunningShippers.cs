@@ -3,12 +3,12 @@ using LogCluster.Core.Waiting;
 namespace LogCluster.DeliveryEngine.Shipping;
 
 /// <summary>
-/// Lets a clean stop wait for the shipments in flight. One that stays stored is sent again after the start, when its target may have
+/// Lets a clean shutdown wait for in-flight shipments. An incomplete shipment is resent after the restart, when its target may have
 /// forgotten the producer. Thread-safe.
 /// </summary>
 public sealed class RunningShippers(TimeProvider time)
 {
-    /// <summary>A target that is offline must not hold up the stop.</summary>
+    /// <summary>The longest wait for shippers, so that an offline target cannot block shutdown.</summary>
     private static readonly TimeSpan DrainTimeMax = TimeSpan.FromSeconds(2);
 
     private readonly OffsetMonitor _ended = new(time);
@@ -16,7 +16,7 @@ public sealed class RunningShippers(TimeProvider time)
     private long _endedCount;
     private volatile bool _isDraining;
 
-    /// <summary>No shipper may plan another shipment.</summary>
+    /// <summary>Whether the node is shutting down, so that no shipper may plan another shipment.</summary>
     public bool IsDraining => _isDraining;
 
     /// <summary>Completes when all shippers have ended, or after a short time.</summary>

@@ -20,7 +20,7 @@ public sealed record OutgoingBatch(
 }
 
 /// <summary>
-/// Has records for a <see cref="Shipper"/>, and stores their shipment: an outbox of an exchange, or the dead records of a queue. The
+/// Supplies records to a <see cref="Shipper"/>, and stores their shipment. A source is an exchange outbox, or a queue's dead records. The
 /// shipper uses the members below <see cref="RunAndReplicateAsync"/> only inside a step.
 /// </summary>
 public interface IShipmentSource
@@ -33,7 +33,7 @@ public interface IShipmentSource
     /// <summary>The topic that the records should go to now.</summary>
     string Topic { get; }
 
-    /// <summary>The records count as its writes. Null for those of the cluster, and for older work.</summary>
+    /// <summary>The user on whose behalf the records are written; null for the cluster's own records, and for older work.</summary>
     Sender? Owner { get; }
 
     bool IsEmpty { get; }
@@ -47,7 +47,7 @@ public interface IShipmentSource
     /// <summary>Chooses the next records. Null if they must wait, or if the source has dealt with some in another way.</summary>
     Shipment? Plan(int recordsMax);
 
-    /// <summary>Replaces the stored shipment. With null its records stay for the next plan.</summary>
+    /// <summary>Replaces the stored shipment. Null cancels it, and leaves its records for the next plan.</summary>
     void Store(Shipment? shipment);
 
     /// <summary>Makes one attempt, outside a step. A source that has planned a batch without its content reads that here.</summary>
@@ -55,7 +55,7 @@ public interface IShipmentSource
 
     void OnError(OutgoingBatch batch, ErrorCode error);
 
-    /// <summary>Removes the stored shipment, and its records that have arrived.</summary>
+    /// <summary>Removes the stored shipment and its delivered records.</summary>
     /// <param name="refused">Their records stay for the next plan. One that was refused alone is itself at fault.</param>
     void Complete(IReadOnlyList<OutgoingBatch> refused);
 }

@@ -27,7 +27,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The pause while only an operator can help.</summary>
+    /// <summary>The retry interval for failures that only an operator can fix.</summary>
     private static readonly TimeSpan StuckPause = TimeSpan.FromSeconds(1);
 
     /// <summary>
@@ -45,7 +45,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
     /// <summary>The last owner of the source. A shipment does not get the permissions of the node when its setting is removed.</summary>
     private Sender? _owner;
 
-    /// <summary>This shipper has sent the shipment before.</summary>
+    /// <summary>Whether this shipper has already sent the current shipment.</summary>
     private bool _isRetry;
 
     /// <summary>
@@ -166,7 +166,9 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
         source.Store(null);
     }
 
-    /// <summary>The topic is deleted, or it fails permanently while the source has been given another one.</summary>
+    /// <summary>
+    /// Returns whether the target topic was deleted, or fails permanently after the source has switched to another topic.
+    /// </summary>
     private bool IsTargetGone(Shipment shipment, ErrorCode error)
     {
         var image = producer.Image;
@@ -175,7 +177,7 @@ public sealed class Shipper(IShipmentSource source, IInternalProducer producer, 
         return !image.TopicNamesById.TryGetValue(shipment.TopicId, out var name) || (name != source.Topic && !error.IsRetriable());
     }
 
-    /// <summary>The target refuses a timestamp that this node has set, which is no fault of the records.</summary>
+    /// <summary>Returns whether the target rejected a timestamp that this node set, rather than the records themselves.</summary>
     private static bool IsClockFault(OutgoingBatch batch, ErrorCode error) =>
         error == ErrorCode.InvalidTimestamp && batch.Records.TrueForAll(record => record.TimestampMs is null);
 
@@ -218,12 +220,12 @@ public class ShippingRules
     /// </summary>
     public virtual bool RepeatsSequences => true;
 
-    /// <summary>A record leaves its source only after the target has committed it.</summary>
+    /// <summary>Returns whether the target has committed a batch. Only then are its records removed from the source.</summary>
     public virtual bool IsDelivered(ErrorCode result) => result == ErrorCode.None;
 
-    /// <summary>A batch that the target refuses would always fail, so its records must be planned again.</summary>
+    /// <summary>Returns whether a batch's records must be planned again, because the target would always reject the batch.</summary>
     public virtual bool GivesBack(ErrorCode result) => result.RefusesRecords();
 
-    /// <summary>A record may have fitted its source only because it was compressed.</summary>
+    /// <summary>Whether oversized records are compressed. A record may have fitted its source only because it was compressed.</summary>
     public virtual bool Compresses => true;
 }

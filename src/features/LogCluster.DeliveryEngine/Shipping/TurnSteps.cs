@@ -26,14 +26,14 @@ public sealed class TurnSteps(TimeProvider time, Action wake)
 
     public bool IsEmpty => Volatile.Read(ref _postedCount) == _runCount;
 
-    /// <summary>Lets work run beside the turns. If it fails, so does the next turn.</summary>
+    /// <summary>Observes a background task, and fails the next turn if the task fails.</summary>
     public void Watch(Task work) => work.OnFailure(failure => Post(() => ExceptionDispatchInfo.Throw(failure)));
 
-    /// <summary>Completes when the turn that ran the step is replicated. False if it was closed first.</summary>
+    /// <summary>Queues a step, and waits until its turn is replicated. Returns false if this instance closes first.</summary>
     public async Task<bool> RunAndReplicateAsync(Action step) =>
         await _committed.WaitForAsync(Post(step), Timeout.InfiniteTimeSpan) == WaitOutcome.Reached;
 
-    /// <summary>Returns the number of the step.</summary>
+    /// <summary>Queues a step for the next turn, and returns its sequence number.</summary>
     public long Post(Action step)
     {
         long number;
@@ -56,7 +56,7 @@ public sealed class TurnSteps(TimeProvider time, Action wake)
         return _runCount > before;
     }
 
-    /// <summary>Call it when a turn is replicated, with the <see cref="RunCount"/> at its end.</summary>
+    /// <summary>Completes the steps of a replicated turn. Pass the <see cref="RunCount"/> from the end of that turn.</summary>
     public void OnReplicated(long runCount) => _committed.Advance(runCount);
 
     public void Close() => _committed.Close();

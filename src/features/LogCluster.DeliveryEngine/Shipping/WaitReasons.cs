@@ -3,7 +3,7 @@ using LogCluster.Protocol.Rpc;
 
 namespace LogCluster.DeliveryEngine.Shipping;
 
-/// <summary>The wait reasons that have a code.</summary>
+/// <summary>Creates the coded reasons that explain why messages are waiting.</summary>
 public static class WaitReasons
 {
     public static WaitReason Unroutable { get; } =

@@ -37,7 +37,7 @@ public sealed class BlobLog(Partition partition, LeaderEpoch epoch, BudgetedCach
     /// <summary>The number of records that it has appended.</summary>
     public long AppendedCount { get; private set; }
 
-    /// <summary>Compresses the next fragments, unless they are small.</summary>
+    /// <summary>The compression codec for subsequent fragments. Small fragments are not compressed.</summary>
     public CompressionCodec Codec { get; set; }
 
     public long Append<T>(T message)

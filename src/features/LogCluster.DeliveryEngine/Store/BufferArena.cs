@@ -18,10 +18,13 @@ public sealed class BufferArena(BodyPool? pool = null)
     /// <summary>The leased pages of this turn, by address. The node's cache would outlive their memory.</summary>
     internal Dictionary<long, object> Pages { get; } = [];
 
-    /// <summary>A turn that scans a whole store continues with ordinary arrays, which the garbage collector can free meanwhile.</summary>
+    /// <summary>
+    /// The maximum bytes leased per turn. A turn that scans a whole store continues with ordinary arrays, which the garbage collector can
+    /// free meanwhile.
+    /// </summary>
     private static int LeasedBytesMax => Knob.Of(48 << 20);
 
-    /// <summary>Returns memory with any content.</summary>
+    /// <summary>Rents uninitialized memory until the end of the turn.</summary>
     public Memory<byte> Rent(int bytes)
     {
         var memory = pool is not null && _leasedBytes < LeasedBytesMax ? pool.Rent(bytes) : new byte[bytes];
@@ -29,7 +32,7 @@ public sealed class BufferArena(BodyPool? pool = null)
         return memory;
     }
 
-    /// <summary>Encodes a message behind its version.</summary>
+    /// <summary>Encodes a message with a version prefix.</summary>
     public ReadOnlyMemory<byte> Encode(IMessage message)
     {
         using var writer = new WireWriter();

@@ -19,16 +19,19 @@ internal sealed class LogStore
     /// <summary>The memory of an entry beside its value.</summary>
     private const int ChangeCostBytes = 100;
 
-    /// <summary>Limits the number of small roots that a new leader reads.</summary>
+    /// <summary>The cost charged per root towards the next checkpoint, which limits how many small roots a new leader reads.</summary>
     private const int RootCostBytes = 1_000;
 
-    /// <summary>A checkpoint lists all tables, so a large store writes fewer. This is about eight times an entry of that list.</summary>
+    /// <summary>
+    /// The minimum checkpoint threshold per table: about eight times its list entry. A checkpoint lists all tables, so a large store
+    /// checkpoints less often.
+    /// </summary>
     private const long CostPerTableBytes = 300;
 
-    /// <summary>A store may always keep so much in memory, so its tables do not get tiny.</summary>
+    /// <summary>The memory that a store may always use, which prevents tiny tables.</summary>
     private const int CostBytesMin = 16 << 10;
 
-    /// <summary>The memory of an empty tree with its owner, and that of a table in its list.</summary>
+    /// <summary>The estimated memory of an empty tree and its owner. <c>TableBytes</c> is the cost of each listed table.</summary>
     private const long TreeBytes = 1_000;
     private const long TableBytes = 64;
 
@@ -41,13 +44,14 @@ internal sealed class LogStore
     /// <summary>The shared tables since the last commit.</summary>
     private readonly List<StoreRoot.Run> _adopted = [];
 
-    /// <summary>The first commit of a leader is a checkpoint.</summary>
+    /// <summary>Whether this leader has committed. The first commit of a leader is a checkpoint.</summary>
     private bool _hasCommitted;
     private long _costSinceCheckpoint;
     private int _countedChanges;
     private long _countedBytes;
     private bool _wantsCheckpoint;
 
+    /// <summary>Loads the store from its last commit in the log.</summary>
     /// <param name="belowOffset">Ignores the commits from here on. A commit of such a store undoes them.</param>
     public LogStore(BlobLog blobs, StoreRules rules, long belowOffset = long.MaxValue)
     {
@@ -88,13 +92,13 @@ internal sealed class LogStore
     /// <summary>The owner's state in the last commit of the former leader; empty for a new store.</summary>
     public byte[] LoadedState { get; } = [];
 
-    /// <summary>Parts of the store were deleted, as by the retention of a Kafka node that led the partition.</summary>
+    /// <summary>Whether parts of the store were deleted, for example by retention on a Kafka leader.</summary>
     public bool IsIncomplete { get; }
 
     /// <summary>The offset of the last root. Its changes count once the high watermark has passed it.</summary>
     public long Address { get; private set; }
 
-    /// <summary>The last root needs no record below this offset.</summary>
+    /// <summary>The lowest log offset that the last root needs.</summary>
     public long NeededFromOffset { get; private set; }
 
     public BlobLog Blobs => _blobs;
@@ -102,7 +106,7 @@ internal sealed class LogStore
     /// <summary>An upper estimate of its memory, apart from the cache.</summary>
     public long MemoryBytes => _costSinceCheckpoint + (_trees.Count * TreeBytes) + (TableCount * TableBytes);
 
-    /// <summary>The size of the tables. One that trees share counts for each, because a rewrite copies it for each.</summary>
+    /// <summary>The total size of the tables. A shared table counts once per tree, because a rewrite copies it for each tree.</summary>
     public long LiveBytes => Runs.SelectMany(run => run.Tables).Sum(table => (long)table.SizeBytes);
 
     public int LargestTableBytes => Runs.SelectMany(run => run.Tables).Select(table => table.SizeBytes).DefaultIfEmpty().Max();
@@ -118,7 +122,7 @@ internal sealed class LogStore
         }
     }
 
-    /// <summary>A commit has something to do, even if the owner's state is the same.</summary>
+    /// <summary>Whether the store needs a commit even if the owner's state is unchanged.</summary>
     public bool HasWork => _changes.Count > 0 || _countedBytes > 0 || _wantsCheckpoint || IsMerging;
 
     public bool IsMerging => _trees.Values.Any(tree => tree.IsMerging);
@@ -174,7 +178,7 @@ internal sealed class LogStore
             _adopted.AddRange(_shared.Write());
     }
 
-    /// <summary>Has the next commit write the memtables, unless they are too small to be worth it.</summary>
+    /// <summary>Makes the next commit flush the memtables, unless they are too small to justify it.</summary>
     public void FreeMemory() => _wantsCheckpoint |= Exceeds(memoryBytesMax: 0);
 
     /// <summary>Makes the next commits copy the tables below the offset to the end of the log, so that retention can continue.</summary>
@@ -239,12 +243,12 @@ internal sealed class LogStore
 /// </summary>
 public abstract class StoreRules
 {
-    /// <summary>An older run may still have the deleted entry.</summary>
+    /// <summary>Returns whether a merge may drop tombstones. An older run may still have the deleted entry.</summary>
     public virtual bool MayDropTombstones(bool hasOlderRuns) => !hasOlderRuns;
 
-    /// <summary>A merge may have copied entries that are trimmed since.</summary>
+    /// <summary>Whether a trim also applies to running merges, which may already have copied the trimmed entries.</summary>
     public virtual bool TrimsMerges => true;
 
-    /// <summary>The next leader must repeat a trim, or it finds messages again that have left.</summary>
+    /// <summary>Whether trims are logged for replay. Otherwise the next leader would find removed messages again.</summary>
     public virtual bool LogsTrims => true;
 }

@@ -4,8 +4,9 @@ using LogCluster.Protocol;
 namespace LogCluster.DeliveryEngine.Store;
 
 /// <summary>
-/// Stores entries once that many trees get. Neighbouring entries for the same trees are a stretch. Its pages are written once, and each
-/// tree gets a table whose index points to the pages of its stretches. Trees with the same stretches also share that index.
+/// Stores a single copy of entries that belong to several trees. Neighbouring entries for the same trees are a stretch. Its pages are
+/// written once, and each tree gets a table whose index points to the pages of its stretches. Trees with the same stretches also share that
+/// index.
 /// <code>
 /// stretches   [1 2 3: a b c]  [4: a b]        a, b -> index -> pages of both        c -> index -> pages of the first
 /// </code>
@@ -14,19 +15,23 @@ namespace LogCluster.DeliveryEngine.Store;
 /// </summary>
 internal sealed class SharedEntries(BlobLog blobs)
 {
-    /// <summary>Each checkpoint lists all tables. So a tree that has fallen so far behind gets copies instead of small tables.</summary>
+    /// <summary>
+    /// The table count at which a lagging tree gets copies instead of small shared tables, because each checkpoint lists all tables.
+    /// </summary>
     private static int TablesMax => Knob.Of(128);
 
     private static int SmallTableBytes => Knob.Of(8 << 10);
 
-    /// <summary>Copies of fewer bytes are cheaper than a page and an index.</summary>
+    /// <summary>The minimum saving that justifies sharing. Smaller copies are cheaper than a page and an index.</summary>
     private static int SavedBytesMin => Knob.Of(1 << 10);
 
     private readonly List<Stretch> _stretches = [];
 
     public bool IsEmpty => _stretches.Count == 0;
 
-    /// <summary>Takes an entry whose key is above all that these trees have ever had. They get it in <see cref="Write"/>.</summary>
+    /// <summary>
+    /// Buffers an entry for several trees until <see cref="Write"/>. Its key must exceed every key that these trees have contained.
+    /// </summary>
     public void Add(SortedTree[] trees, StoreEntry entry)
     {
         if (_stretches is not [.., var last] || last.Trees != trees)
@@ -80,7 +85,7 @@ internal sealed class SharedEntries(BlobLog blobs)
 
         public int SizeBytes { get; set; }
 
-        /// <summary>Null until a tree needs them.</summary>
+        /// <summary>The written pages of these entries; null until a tree needs them.</summary>
         public List<StoreIndex.Page>? Pages { get; set; }
     }
 }

@@ -32,7 +32,7 @@ internal sealed class SortedRun(BlobLog blobs, StoreRoot.Run stored)
     /// <summary>Entries from this key on may be appended.</summary>
     public StoreKey End => stored.Tables is [.., var last] ? LastOf(last).Next() : Floor;
 
-    /// <summary>Its smallest key; null if it is empty. It remembers that, so a run costs no read until its time has come.</summary>
+    /// <summary>The run's smallest key; null if it is empty. The key is cached, so the run needs no further read until it is due.</summary>
     public StoreKey? FirstKey => _firstKey ??= Range(StoreKey.Min, StoreKey.Max).Select(entry => (StoreKey?)entry.Key).FirstOrDefault();
 
     private StoreKey Floor => new(stored.FloorHigh, stored.FloorLow);

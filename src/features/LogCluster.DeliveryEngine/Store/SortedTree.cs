@@ -17,7 +17,7 @@ namespace LogCluster.DeliveryEngine.Store;
 /// <param name="changes">The changes of the store since its last commit.</param>
 internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Change> changes, StoreRules rules)
 {
-    /// <summary>Each large value has its own lease.</summary>
+    /// <summary>The entries that are not written as tables yet. Each large value has its own lease.</summary>
     private readonly SortedSet<StoreEntry> _memtable = new(Comparer<StoreEntry>.Create((left, right) => left.Key.CompareTo(right.Key)));
     private readonly List<RunMerge> _merges = [];
 
@@ -41,7 +41,9 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
 
     private int RunsPerMerge => Knob.Of(IsHashed ? 6 : 32, min: 2);
 
-    /// <summary>Call it only between the load of the store and its first commit, which writes all runs with their names.</summary>
+    /// <summary>
+    /// Renames the tree. Call it only between the load of the store and its first commit, which writes all runs with their names.
+    /// </summary>
     public void Rename(string newName)
     {
         Invariant.Check(!IsMerging);
@@ -78,7 +80,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
 
     public ReadOnlyMemory<byte>? Find(StoreKey key) => Range(key, key).FirstOrDefault().Value;
 
-    /// <summary>Makes a change in memory only. A new leader replays the changes since the last checkpoint with it.</summary>
+    /// <summary>Applies a change in memory only. A new leader uses this method to replay the changes since the last checkpoint.</summary>
     public void Apply(StoreRoot.Change change)
     {
         var entry = new StoreEntry(new(change.High, change.Low), change.Value);
@@ -121,7 +123,7 @@ internal sealed class SortedTree(string name, BlobLog blobs, List<StoreRoot.Chan
         _memtable.Clear();
     }
 
-    /// <summary>Adds tables that are written already. Their keys must be new, and the floor must be the first of them.</summary>
+    /// <summary>Adds tables that are already written. Their keys must be new, and the run's floor must be its first key.</summary>
     public void Adopt(StoreRoot.Run run) => RunFor(new(run.FloorHigh, run.FloorLow)).Stored.Tables.AddRange(run.Tables);
 
     /// <summary>Removes the memtable entry with the same key.</summary>

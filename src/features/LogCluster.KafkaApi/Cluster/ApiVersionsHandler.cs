@@ -63,7 +63,7 @@ public sealed class ApiVersionsHandler(
         );
     }
 
-    /// <summary>The levels in the metadata, and kraft.version, which the voters of the metadata log have.</summary>
+    /// <summary>Returns the finalized feature levels from the metadata, plus the controller quorum's kraft.version.</summary>
     private ImmutableSortedDictionary<string, short> Finalized(MetadataImage image) =>
         raft.Voters.KRaftVersion is var level and > 0 ? image.Features.SetItem(FeatureLevels.KRaftVersionName, level) : image.Features;
 
@@ -75,7 +75,7 @@ public sealed class ApiVersionsHandler(
             MaxVersion = feature.Max,
         };
 
-    /// <summary>Letters, digits, '-' and '.', beginning and ending with a letter or digit.</summary>
+    /// <summary>Returns whether a name contains only letters, digits, '-' and '.', and begins and ends with a letter or digit.</summary>
     private static bool IsSoftwareName(string name) =>
         name.Length > 0
         && char.IsAsciiLetterOrDigit(name[0])

@@ -9,8 +9,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// BrokerHeartbeat 0-2 (KIP-631): keeps a broker's session, and unfences it or lets it shut down. The controller learns at once when the
-/// connection that brings the heartbeats breaks: a process that died closes its connections, one that is only slow does not.
+/// BrokerHeartbeat 0-2 (KIP-631): renews a broker's session, and unfences the broker or lets it shut down. The controller is notified
+/// immediately when the heartbeat connection breaks. A dead process closes its connections, whereas a slow process does not.
 /// </summary>
 public sealed class BrokerHeartbeatHandler(ControllerClient controller, NodeFailures failures)
     : ApiHandler<BrokerHeartbeatRequest, BrokerHeartbeatResponse>

@@ -7,8 +7,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Cluster;
 
 /// <summary>
-/// The APIs that the active controller responds, wherever it runs. An API to which this node adds work, such as CreateTopics, has its own
-/// handler.
+/// Creates the handlers that pass requests to the active controller. APIs that also need local work, such as CreateTopics, have their own
+/// handlers.
 /// </summary>
 public static class ControllerApis
 {
@@ -170,7 +170,7 @@ public sealed class ControllerHandler<TRequest, TResponse>(
     public ControllerHandler(AclOperation needs, Func<TRequest, Task<TResponse>> send, Func<TRequest, Fault, TResponse> reject)
         : this(needs, (request, _) => send(request), reject) { }
 
-    /// <summary>See <see cref="ChangesOf"/>.</summary>
+    /// <summary>Lists a request's changes for the audit log. See <see cref="ChangesOf"/>.</summary>
     public Func<TRequest, TResponse, IEnumerable<string>> Changes { get; init; } = (_, _) => [];
 
     protected override Admission Authorize(TRequest request, RequestContext context) =>

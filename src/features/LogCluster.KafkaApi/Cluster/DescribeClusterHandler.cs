@@ -24,7 +24,7 @@ public sealed class DescribeClusterHandler(
 
     private sbyte OwnEndpointType => isController ? ControllersEndpointType : BrokersEndpointType;
 
-    /// <summary>Every client needs the brokers, but only administrators need the controllers.</summary>
+    /// <summary>Requires ALTER on the cluster to list controllers, which only administrators need. Any client may list brokers.</summary>
     protected override Admission Authorize(DescribeClusterRequest request, RequestContext context) =>
         isController
             ? Require(context.Access.Check(AclOperation.Alter, Resource.Cluster), fault =>
@@ -89,7 +89,7 @@ public sealed class DescribeClusterHandler(
         }
     }
 
-    /// <summary>Version 0 knows only brokers.</summary>
+    /// <summary>Returns the endpoint type for a response version. Version 0 supports only brokers.</summary>
     private sbyte EndpointTypeIn(short version) => version == 0 ? BrokersEndpointType : OwnEndpointType;
 
     private DescribeClusterResponse Reject(sbyte endpointType, short version)

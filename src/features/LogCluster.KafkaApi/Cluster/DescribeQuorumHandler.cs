@@ -12,7 +12,9 @@ public sealed class DescribeQuorumHandler(ControllerClient controller) : ApiHand
     /// <summary>The first version with directories and nodes.</summary>
     private const short NodesVersion = 2;
 
-    /// <summary>Only a node may announce a stop, because that delays the stops of others.</summary>
+    /// <summary>
+    /// Requires DESCRIBE on the cluster. Only a node may announce a shutdown, because that delays the shutdown of other nodes.
+    /// </summary>
     protected override Admission Authorize(DescribeQuorumRequest request, RequestContext context)
     {
         var announcesStop = request.Topics.Exists(topic =>

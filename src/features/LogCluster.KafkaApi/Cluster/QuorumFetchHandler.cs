@@ -20,7 +20,9 @@ public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRe
     private const short ReplicaStateVersion = 15;
     private const short NodeEndpointsVersion = 16;
 
-    /// <summary>Replicas ask for far less. A longer wait would let fetches pile up whose clients are gone.</summary>
+    /// <summary>
+    /// The maximum fetch wait, far above what replicas request. Longer waits would accumulate fetches from disconnected clients.
+    /// </summary>
     private const int WaitMsMax = 10_000;
 
     public override bool IsPipelined => true;
@@ -34,7 +36,7 @@ public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRe
             }
         );
 
-    /// <summary>The oldest versions have no error for the whole response.</summary>
+    /// <summary>Sets an error on each partition of a topic, because the oldest versions have no top-level error.</summary>
     private static FetchResponse.FetchableTopicResponse Reject(FetchRequest.FetchTopic topic, Fault fault) =>
         new()
         {
@@ -89,7 +91,9 @@ public sealed class QuorumFetchHandler(RaftEndpoint quorum) : ApiHandler<FetchRe
         return response;
     }
 
-    /// <summary>An old client cannot hear of the leader, and learns only by an error that its offset is not in the log.</summary>
+    /// <summary>
+    /// Adapts a partition response for an old client. Removes the leader hint, and reports a divergence or snapshot as OFFSET_OUT_OF_RANGE.
+    /// </summary>
     private static void Downgrade(FetchResponse.PartitionData partition)
     {
         if (partition.DivergingEpoch is { EndOffset: >= 0 } || partition.SnapshotId is { EndOffset: >= 0 })

@@ -163,8 +163,8 @@ public readonly record struct RequestedChange(
 }
 
 /// <summary>
-/// Changes the configuration of topics, brokers, groups and client metrics. This node changes its own loggers, and refuses what a request
-/// names twice and changes of another broker; the controller decides the rest. A change is in force when the response is sent.
+/// Changes the configuration of topics, brokers, groups and client metrics. This node changes its own loggers, and rejects duplicate
+/// entries and changes for another broker. The controller decides the rest. A change is in effect when the response is sent.
 /// </summary>
 /// <typeparam name="TResource">A resource in the request.</typeparam>
 /// <typeparam name="TResult">The result of a resource in the response.</typeparam>
@@ -192,7 +192,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
 
     protected abstract TResult Answer(ConfigResource resource, Fault fault);
 
-    /// <summary>Changes loggers of this node, which no other node knows. Returns null when that is done.</summary>
+    /// <summary>Changes this node's loggers, without affecting other nodes. Returns null on success.</summary>
     protected virtual Fault? ChangeLoggers(TRequest request, TResource resource) => UnknownType(ConfigResource.BrokerLoggerType);
 
     protected override Admission Authorize(TRequest request, RequestContext context) =>
@@ -203,7 +203,9 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
             (response, resource, fault) => ResultsOf(response).Add(Answer(Describe(resource).Resource, fault))
         );
 
-    /// <summary>Brokers record the id of their object store themselves, and may have no permission besides CLUSTER_ACTION.</summary>
+    /// <summary>
+    /// Returns whether a change sets only the object store id. Brokers record that id themselves, possibly with only CLUSTER_ACTION.
+    /// </summary>
     private bool SetsOnlyStoreId(RequestedChange change) =>
         this is not AlterConfigsHandler && change.Resource == ConfigResource.AllBrokers && change.Keys is [StoreIdSetting.Key];
 
@@ -246,7 +248,7 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
         return response;
     }
 
-    /// <summary>Names only the keys: a value may be a secret.</summary>
+    /// <summary>Lists the changed keys for the audit log. Values are omitted, because they may be secrets.</summary>
     protected IEnumerable<string> ChangesOf(TRequest request, IEnumerable<ConfigResource> changed)
     {
         var asked = ResourcesOf(request)
@@ -265,8 +267,10 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
             _ => "client-metrics",
         };
 
-    /// <summary>AlterConfigs removes the keys that it does not name.</summary>
-    /// <summary>Rejects the loss of a required setting before forwarding, because a Kafka controller would accept it.</summary>
+    /// <summary>
+    /// Rejects the removal of a required system topic setting before forwarding, because a Kafka controller would accept it. AlterConfigs
+    /// removes all omitted keys.
+    /// </summary>
     private Fault? FaultOfSystemTopic(RequestedChange change) =>
         SystemTopic
             .Find(change.Resource.Name, metadata.Current)
@@ -321,7 +325,8 @@ public abstract class ConfigHandler<TRequest, TResponse, TResource, TResult>(
     }
 
     /// <summary>
-    /// The group of a queue has the name of its topic. Only brokers know declarations, and they check before they forward.
+    /// Returns why a queue's topic cannot be tiered, or null. The queue's group has the topic's name. Only brokers know declarations, so
+    /// they check before forwarding.
     /// </summary>
     private Fault? FaultOfTiering(string topic) =>
         queues.Find(topic) switch

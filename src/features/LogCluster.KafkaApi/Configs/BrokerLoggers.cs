@@ -25,7 +25,7 @@ internal static partial class BrokerLoggers
                 }),
         ];
 
-    /// <summary>Changes all loggers of the request or none. Returns null when that is done.</summary>
+    /// <summary>Applies all logger changes of a request, or none. Returns null on success.</summary>
     public static Fault? Change(
         NodeLogging logging,
         IReadOnlyList<IncrementalAlterConfigsRequest.AlterableConfig> changes,

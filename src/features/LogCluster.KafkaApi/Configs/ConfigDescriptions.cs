@@ -5,7 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Configs;
 
 /// <summary>
-/// Lists the configuration of one resource for DescribeConfigs: its own values, over those that they shadow, over the defaults.
+/// Lists a resource's configuration for DescribeConfigs, in precedence order: its own values, the values that they override, and the
+/// defaults.
 /// </summary>
 internal static class ConfigDescriptions
 {
@@ -96,7 +97,7 @@ internal static class ConfigDescriptions
                 }),
         ];
 
-    /// <summary>A subscription to client metrics has its own values and the defaults, nothing between them.</summary>
+    /// <summary>Describes a client metrics subscription, whose only configuration sources are its own values and the defaults.</summary>
     public static List<DescribeConfigsResponse.DescribeConfigsResourceResult> OfClientMetrics(
         ConfigEntries entries,
         ImmutableSortedDictionary<string, string> values
@@ -133,7 +134,7 @@ internal static class ConfigDescriptions
         return chain;
     }
 
-    /// <summary>Hides its value: a key that this version does not know may hold a secret.</summary>
+    /// <summary>Creates the definition of an unknown key. The value is hidden, because it may be a secret.</summary>
     private static ConfigDefinition Unknown(string key) =>
         new(ConfigScope.Broker, key, ConfigType.Unknown, null, "", "", "", IsInternal: false, [], "") { IsOfUnknownMeaning = true };
 }
@@ -145,12 +146,13 @@ internal sealed class ConfigEntries(DescribeConfigsRequest request, DescribeConf
 {
     private readonly HashSet<string> _keys = new(resource.ConfigurationKeys ?? [], StringComparer.Ordinal);
 
-    /// <summary>A request without keys, or with an empty list, asks for all of them.</summary>
+    /// <summary>Returns whether the request selects a key. A request without keys, or with an empty list, asks for all of them.</summary>
     public bool IsWanted(string key) => _keys.Count == 0 || _keys.Contains(key);
 
     public IEnumerable<ConfigDefinition> Wanted(IEnumerable<ConfigDefinition> definitions) =>
         definitions.Where(definition => !definition.IsInternal && IsWanted(definition.Name));
 
+    /// <summary>Builds the response entry for one configuration key.</summary>
     /// <param name="value">In force.</param>
     /// <param name="chain">The value in force, then the values that it shadows. Empty for a default that was never changed.</param>
     public DescribeConfigsResponse.DescribeConfigsResourceResult Entry(

@@ -20,7 +20,9 @@ namespace LogCluster.KafkaApi.Configs;
 public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer authorizer, LiveConfig live, NodeLogging logging, NodeId self)
     : ApiHandler<DescribeConfigsRequest, DescribeConfigsResponse>
 {
-    /// <summary>Only topics that exist have values, but any name of a group has. This is enough for over a thousand groups.</summary>
+    /// <summary>
+    /// The limit on non-topic values per response, enough for over a thousand groups. Unlike topics, even nonexistent groups have values.
+    /// </summary>
     private const int OtherValuesMax = 50_000;
 
     private static readonly Fault TooMany = new(ErrorCode.InvalidRequest, "The request lists too many groups or brokers. Split it.");
@@ -145,11 +147,10 @@ public sealed class DescribeConfigsHandler(MetadataCache metadata, Authorizer au
     }
 }
 
-/// <summary>
-/// Checks of the configuration resources that are named after a node: its broker and its loggers. A node knows only its own.
-/// </summary>
+/// <summary>Validates the names of broker and broker logger resources. A node serves only its own.</summary>
 internal static class NodeResources
 {
+    /// <summary>Returns INVALID_REQUEST unless the resource name is this node's id; otherwise null.</summary>
     /// <param name="name">The resource's name.</param>
     /// <param name="unexpected">The message for another node's id: {0} is the id of this node, {1} the other.</param>
     public static Fault? FaultOf(string name, NodeId self, string unexpected, string kind = "Node")

@@ -22,7 +22,7 @@ internal sealed class BatchOrder
     /// </summary>
     private const int RefusalsMax = 4;
 
-    /// <summary>Unknown partitions are registered only below this number of entries, because a client can invent any number.</summary>
+    /// <summary>The entry count at which unknown partitions are no longer registered, because a client can invent any number.</summary>
     private const int UnknownCountMax = 256;
 
     private readonly Lock _lock = new();

@@ -56,7 +56,7 @@ internal static class BrokerRoutes
         return response;
     }
 
-    /// <summary>No broker lists the contents of a partition without a leader, so the merged listing would be incomplete.</summary>
+    /// <summary>Returns whether a partition has no leader. No broker lists its contents, so a merged listing would be incomplete.</summary>
     private static bool HasOfflinePartition(SystemTopic topic, MetadataImage image) =>
         image.FindTopic(topic.Name)?.Partitions.Values.Any(partition => partition.Leader == NodeId.None) == true;
 

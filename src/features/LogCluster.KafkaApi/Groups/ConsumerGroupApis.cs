@@ -9,7 +9,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Groups;
 
 /// <summary>
-/// ConsumerGroupHeartbeat 0-1: the whole life of a member. Version 1 adds regular expressions and member ids of the client.
+/// ConsumerGroupHeartbeat 0-1: lets a member join, stay in and leave a group. Version 1 adds regex subscriptions and client-generated
+/// member ids.
 /// </summary>
 public sealed class ConsumerGroupHeartbeatHandler(GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse>

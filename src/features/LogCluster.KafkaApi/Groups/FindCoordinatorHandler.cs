@@ -11,9 +11,9 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Groups;
 
 /// <summary>
-/// FindCoordinator 0-6: the coordinator of a group is the leader of its partition of <c>__consumer_offsets</c>, that of a transactional id
-/// the leader of its partition of <c>__transaction_state</c>. The first request creates the topic. From version 4 on it has several keys.
-/// Brokers find the state of a share partition in <c>__share_group_state</c> the same way (KIP-932).
+/// FindCoordinator 0-6: returns the leader of a group's <c>__consumer_offsets</c> partition, or of a transactional id's
+/// <c>__transaction_state</c> partition. The first request creates the topic. Versions 4 and later accept several keys. Brokers locate
+/// share partition state in <c>__share_group_state</c> the same way (KIP-932).
 /// </summary>
 public sealed class FindCoordinatorHandler(
     CoordinatorTopic offsetsTopic,

@@ -14,8 +14,8 @@ namespace LogCluster.KafkaApi.Groups;
 internal static class GroupApis
 {
     /// <summary>
-    /// The largest request that may wait without memory from the budget. It holds a subscription to hundreds of topics, so that one
-    /// client's large requests keep no ordinary one out.
+    /// The largest request that may wait without budgeted memory. It fits a subscription to hundreds of topics, so large requests cannot
+    /// block ordinary ones.
     /// </summary>
     private const int UnbudgetedBytesMax = 16 << 10;
 

@@ -8,14 +8,12 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.KafkaApi.Groups;
 
-/// <summary>A type of group that a cluster serves only from a feature level on. Thread-safe.</summary>
+/// <summary>Checks whether a group type is enabled by its feature level. Thread-safe.</summary>
 /// <param name="type">consumer, streams or share.</param>
 /// <param name="feature">The name of the feature whose level must be above 0.</param>
 public sealed partial class GroupProtocol(string type, string feature, MetadataCache metadata, NodeConfig config, ILogger logger)
 {
-    /// <summary>
-    /// Checks that the cluster serves groups of this type; null if it does, otherwise UNSUPPORTED_VERSION with the way out.
-    /// </summary>
+    /// <summary>Returns null if the cluster serves this group type; otherwise UNSUPPORTED_VERSION with the remedy.</summary>
     public Fault? CheckEnabled()
     {
         if (metadata.Current.Features.GetValueOrDefault(feature) == 0)

@@ -72,7 +72,9 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
             topic.Partitions.ForEach(partition => partition.ErrorCode = ErrorCode.None);
     }
 
-    /// <summary>The topic with name, id and existing partitions; null if none exists. The others get their errors here.</summary>
+    /// <summary>
+    /// Resolves a topic's name, id and existing partitions, and records errors for missing partitions. Returns null if no partition exists.
+    /// </summary>
     private OffsetCommitRequest.OffsetCommitRequestTopic? Resolve(
         OffsetCommitRequest.OffsetCommitRequestTopic asked,
         bool byId,
@@ -108,7 +110,7 @@ public sealed class OffsetCommitHandler(GroupCoordinator groups, MetadataCache m
             };
     }
 
-    /// <summary>A response with one entry for each topic. A request may name many thousands, so it finds them by an index.</summary>
+    /// <summary>Builds a response with one entry per topic. Entries are indexed, because a request may name thousands of topics.</summary>
     private sealed class Results
     {
         private readonly Dictionary<(string Name, Uuid Id), OffsetCommitResponse.OffsetCommitResponseTopic> _byTopic = [];

@@ -23,7 +23,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
     /// <summary>The first version with an error for the whole group. Before it, each partition has that error.</summary>
     private const short GroupErrorVersion = 2;
 
-    /// <summary>Notes cost a coordinator several commands, so further groups of a request get none.</summary>
+    /// <summary>The maximum number of groups per request that get notes, which cost the coordinator several commands each.</summary>
     private const int NotedGroupsMax = 1_000;
 
     private const long NoOffset = -1;
@@ -153,7 +153,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
         return group;
     }
 
-    /// <summary>Drops offsets of a deleted topic if there is a new one of its name.</summary>
+    /// <summary>Drops the offsets of a deleted topic if a new topic has the same name.</summary>
     private void DropFormerTopics(OffsetFetchResponse.OffsetFetchResponseGroup group)
     {
         var image = metadata.Current;
@@ -162,7 +162,7 @@ public sealed class OffsetFetchHandler(GroupCoordinator groups, GroupMonitor mon
             topic.TopicId = Uuid.Zero;
     }
 
-    /// <summary>Drops offsets of deleted topics, which have no id any more.</summary>
+    /// <summary>Identifies the topics of a response by id. Drops offsets of deleted topics, which have no id any more.</summary>
     private void NameById(OffsetFetchResponse.OffsetFetchResponseGroup group)
     {
         var image = metadata.Current;

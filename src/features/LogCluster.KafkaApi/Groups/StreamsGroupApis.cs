@@ -11,7 +11,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Groups;
 
 /// <summary>
-/// StreamsGroupHeartbeat 0-1: the whole life of a member. It creates missing internal topics with the member's permissions.
+/// StreamsGroupHeartbeat 0-1: lets a member join, stay in and leave a streams group. It creates missing internal topics with the member's
+/// permissions.
 /// </summary>
 public sealed class StreamsGroupHeartbeatHandler(TopicService topicService, GroupCoordinator groups, GroupProtocol protocol)
     : ApiHandler<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>
@@ -45,7 +46,7 @@ public sealed class StreamsGroupHeartbeatHandler(TopicService topicService, Grou
         return result.Response;
     }
 
-    /// <summary>Returns the reason of a failure. The next heartbeat tries again.</summary>
+    /// <summary>Creates missing internal topics. Returns the failure reason, or null; the next heartbeat retries.</summary>
     private async Task<string?> CreateAsync(IReadOnlyList<CreateTopicsRequest.CreatableTopic> topics, RequestContext context)
     {
         if (topics.Any(topic => topic.Configs.Exists(config => config.Name == ExchangeSettings.TypeKey)))

@@ -15,7 +15,9 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
 {
     private const sbyte BatchOptimized = 0;
 
-    /// <summary>So long may a fetch keep memory that other requests need. Without any wait its client would repeat it at once.</summary>
+    /// <summary>
+    /// The longest that a fetch waits while holding memory that other requests need. Without any wait, its client would busy-loop.
+    /// </summary>
     private const int UnbudgetedWaitMsMax = 100;
 
     protected override Admission Authorize(ShareFetchRequest request, RequestContext context) =>
@@ -85,7 +87,7 @@ public sealed class ShareFetchHandler(ShareSessions sessions, GroupProtocol prot
         };
 }
 
-/// <summary>ShareAcknowledge 1-2 (KIP-932): the same without a fetch.</summary>
+/// <summary>ShareAcknowledge 1-2 (KIP-932): acknowledges records without fetching new ones.</summary>
 public sealed class ShareAcknowledgeHandler(ShareSessions sessions, GroupProtocol protocol, AdvertisedListeners advertised)
     : ApiHandler<ShareAcknowledgeRequest, ShareAcknowledgeResponse>
 {

@@ -9,7 +9,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Queues;
 
-/// <summary>ShareGroupHeartbeat 1: the whole life of a member.</summary>
+/// <summary>ShareGroupHeartbeat 1: lets a member join, stay in and leave a share group.</summary>
 public sealed class ShareGroupHeartbeatHandler(ShareGroupService groups, GroupProtocol protocol, CoordinatorTopic shareStateTopic)
     : ApiHandler<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>
 {

@@ -29,7 +29,7 @@ public abstract class ShareStateHandler<TRequest, TResponse>(IShareStates states
 {
     public override bool IsPipelined => true;
 
-    /// <summary>The task is complete, because <see cref="Denied"/> never waits.</summary>
+    /// <summary>Requires CLUSTER_ACTION. Reading the rejection's result does not block, because <see cref="Denied"/> never waits.</summary>
     protected override Admission Authorize(TRequest request, RequestContext context) =>
         RequireNode(context, fault => RespondAsync(request, new Denied(fault.Code)).Result);
 

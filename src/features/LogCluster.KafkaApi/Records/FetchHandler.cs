@@ -29,8 +29,8 @@ public sealed class FetchHandler(FetchService service, FetchSessionCache session
     private const short ReplicaStateVersion = 15;
 
     /// <summary>
-    /// Behind so many requests of its connection, a fetch ends before the next request starts. Short waits are in no budget, so only this
-    /// limits their memory. A follower needs two, to add partitions to a fetch that waits.
+    /// The number of earlier requests at which a fetch blocks its connection's next request. Only this limit bounds the memory of short
+    /// waits. A follower needs two, to add partitions to a waiting fetch.
     /// </summary>
     private const int PipelinedMax = 2;
 

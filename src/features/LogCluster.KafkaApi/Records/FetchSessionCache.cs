@@ -16,7 +16,10 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
     /// <summary>Kafka's <c>min.incremental.fetch.session.eviction.ms</c>.</summary>
     public static readonly TimeSpan EvictAfter = TimeSpan.FromMinutes(2);
 
-    /// <summary>Clients that die do not end their sessions, and these keep even deleted partitions in memory.</summary>
+    /// <summary>
+    /// The idle time after which a session expires. Crashed clients leave their sessions open, which retain even deleted partitions in
+    /// memory.
+    /// </summary>
     private static readonly TimeSpan ExpireAfter = TimeSpan.FromHours(1);
 
     private const int FinalEpoch = -1;
@@ -26,7 +29,9 @@ public sealed class FetchSessionCache(int slots, TimeProvider time, Random rando
     private volatile ImmutableSortedDictionary<int, FetchSession> _sessions = ImmutableSortedDictionary<int, FetchSession>.Empty;
     private long _targetCount;
 
-    /// <summary>The partitions of all sessions together. Beyond that the largest session ends, and its client sends full fetches.</summary>
+    /// <summary>
+    /// The maximum number of partitions across all sessions. Above it, the largest session is evicted, and its client sends full fetches.
+    /// </summary>
     public long TargetsMax { get; init; } = long.MaxValue;
 
     public int Count => _sessions.Count;

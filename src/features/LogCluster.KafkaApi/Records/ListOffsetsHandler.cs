@@ -33,7 +33,10 @@ public sealed class ListOffsetsHandler(PartitionFinder finder, ClientQuotas quot
     /// <summary>The first version with the leader epoch of the result (KIP-320).</summary>
     private const short LeaderEpochVersion = 4;
 
-    /// <summary>Only nodes see beyond the high watermark. Others are not refused, because some clients leave the replica id at 0.</summary>
+    /// <summary>
+    /// Authorizes the request, and lets only nodes see beyond the high watermark. Other callers count as consumers, because some clients
+    /// leave the replica id at 0.
+    /// </summary>
     protected override Admission Authorize(ListOffsetsRequest request, RequestContext context)
     {
         if (request.ReplicaId != ConsumerReplicaId && !context.Access.IsNode)

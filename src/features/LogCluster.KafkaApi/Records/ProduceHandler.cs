@@ -64,7 +64,7 @@ public sealed class ProduceHandler(ProduceService service, AdvertisedListeners a
         };
     }
 
-    /// <summary>The batches of the connection's next request have to come after these.</summary>
+    /// <summary>Delays the connection's next request until these batches are appended, to preserve their order.</summary>
     private static async ValueTask HoldNextRequestAsync(ValueTask appending, RequestContext context)
     {
         var appended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -8,8 +8,8 @@ using LogCluster.Node.Settings;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
-/// The address at which a client reaches a broker: what the broker registered for the client's listener, so that all brokers name the same.
-/// A standalone node uses its <see cref="AdvertisedHost"/> instead. So does a gateway, which gives clients that address for every broker.
+/// Resolves the address at which a client reaches a broker. All brokers return the address registered for the client's listener. A
+/// standalone node uses its <see cref="AdvertisedHost"/> instead, and a gateway returns that host for every broker.
 /// </summary>
 public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache metadata)
 {
@@ -27,7 +27,10 @@ public sealed class AdvertisedListeners(NodeSettings settings, MetadataCache met
         return endpoint is null ? null : new PeerAddress(endpoint.Host, endpoint.Port);
     }
 
-    /// <summary>The address of a gateway. A connection never shows what its client has dialled, but a client id may say it.</summary>
+    /// <summary>
+    /// Returns the gateway address to advertise. A connection does not reveal the address that its client used, but the client id may
+    /// contain it.
+    /// </summary>
     internal PeerAddress GatewayAddressFor(RequestContext context) =>
         context.ClientId?.Split(',').FirstOrDefault(word => word.StartsWith(AddressMark, StringComparison.Ordinal)) is { } named
         && ListenerSpec.TryParse($"client://{named[AddressMark.Length..]}")

@@ -18,7 +18,9 @@ public interface IApiHandler
 {
     ApiKey Key { get; }
 
-    /// <summary>True when everything that must happen in the order of the requests happens before the handler first waits.</summary>
+    /// <summary>
+    /// Whether the next request may start when this handler first waits. All order-dependent work must precede that wait.
+    /// </summary>
     bool IsPipelined { get; }
 
     /// <summary>Reads the body of the request, handles it, and returns the frame of the response; null for no response.</summary>
@@ -50,7 +52,7 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
     /// </summary>
     protected virtual IEnumerable<string> ChangesOf(TRequest request, TResponse response) => [];
 
-    /// <summary>All or nothing: with a denial, the request gets the response of <paramref name="reject"/>.</summary>
+    /// <summary>Rejects the whole request with the response from <c>reject</c> if there is a denial; otherwise admits it.</summary>
     protected static Admission Require(Fault? denial, Func<Fault, TResponse> reject) =>
         denial is null ? Allowed : new(reject(denial), null);
 
@@ -99,7 +101,10 @@ public abstract class ApiHandler<TRequest, TResponse> : IApiHandler
         return RespondLaterAsync(memory, body.ReadRaw(body.Remaining), context, ended);
     }
 
-    /// <summary>A request that waits for memory keeps only its bytes, and is decoded again. Later requests wait for its end.</summary>
+    /// <summary>
+    /// Serves a request once memory is available. Only its bytes are retained meanwhile, so it is decoded again. Later requests wait for
+    /// its completion.
+    /// </summary>
     private async ValueTask<WireWriter?> RespondLaterAsync(
         Task memory,
         ReadOnlyMemory<byte> body,
@@ -202,7 +207,7 @@ public sealed class RequestContext(
 ) : IRpcCarrier
 #pragma warning restore CA1001
 {
-    /// <summary>Usual requests have fewer entries, and count in the budget only with their bytes.</summary>
+    /// <summary>The number of decoded entries up to which a request is charged only for its bytes. Typical requests have fewer.</summary>
     private const int UncountedEntriesMax = 256;
 
     /// <summary>An estimate of what one entry costs a coordinator or the controller.</summary>
@@ -234,7 +239,7 @@ public sealed class RequestContext(
     /// </summary>
     public Caller Caller { get; } = caller;
 
-    /// <summary>The sender, as the node's services want to know it.</summary>
+    /// <summary>The sender's identity, in the form that the node's services accept.</summary>
     public Client Client => new(Caller, ClientId, Name, Connection) { IsPaid = Relay.IsSplit };
 
     internal RequestRelay Relay { get; init; }
@@ -267,7 +272,7 @@ public sealed class RequestContext(
     /// <summary>The size of the request on the wire.</summary>
     public int RequestBytes => frame.Length;
 
-    /// <summary>Completes when the budget of the frame has granted the memory for so many decoded entries and their results.</summary>
+    /// <summary>Waits until the frame's budget grants memory for <c>count</c> decoded entries and their results.</summary>
     public Task HoldEntriesAsync(int count)
     {
         if (count <= UncountedEntriesMax)
@@ -283,13 +288,13 @@ public sealed class RequestContext(
     internal bool HasManyEntries => _entries is not null;
 
     /// <summary>
-    /// Moves the decoded entries to the budget for waiting requests. False if that has no room: they then keep memory that other requests
-    /// need, so the client must not choose how long this one waits.
+    /// Moves the decoded entries to the budget for waiting requests. Returns false if that budget is full. The entries then hold memory
+    /// that other requests need, so the client must not control the wait time.
     /// </summary>
     public bool TryBudgetWait() =>
         _entries is null || Table.WaitingBudget is not { } waiting || _entries.TryMoveTo(waiting.ShareOf(Caller.Principal));
 
-    /// <summary>Gives the frame back before a wait. The decoded entries live on, and stay in a budget.</summary>
+    /// <summary>Releases the frame before a wait. The decoded entries remain charged to a budget.</summary>
     public void ReleaseRequest()
     {
         frame.Dispose();
@@ -322,7 +327,9 @@ public sealed class RequestContext(
             Table.Authorizer.Audit.Changed(Caller, Sender.Request, change);
     }
 
-    /// <summary>The frame of a response. Its version is the request's, but for an ApiVersions request of an unknown version.</summary>
+    /// <summary>
+    /// Encodes a response frame. Its version matches the request, except for an ApiVersions request of an unknown version.
+    /// </summary>
     public WireWriter Write<TResponse>(TResponse response, short version)
         where TResponse : IMessage
     {

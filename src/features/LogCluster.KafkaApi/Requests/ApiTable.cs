@@ -24,13 +24,13 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     public Authorizer Authorizer => authorizer;
 
-    /// <summary>A request with more entries in all its arrays closes its connection.</summary>
+    /// <summary>The maximum number of entries across a request's arrays. A larger request closes its connection.</summary>
     public int EntriesMax { get; init; } = 100_000;
 
     /// <summary>Counts the decoded entries of requests that wait; null for a listener on which none does.</summary>
     public MemoryBudget? WaitingBudget { get; init; }
 
-    /// <summary>Learns which clients have come back; null for a listener that serves no metadata.</summary>
+    /// <summary>Detects clients that never reach the advertised address; null for a listener that serves no metadata.</summary>
     public StrandedClients? Stranded { get; init; }
 
     /// <summary>The internal calls of this listener; null if it serves none.</summary>
@@ -52,7 +52,9 @@ public sealed class ApiTable(IEnumerable<IApiHandler> handlers, Authorizer autho
 
     public bool PrecedesLogin(PooledBuffer frame) => frame.Span is [0, (byte)ApiKey.ApiVersions, ..];
 
-    /// <summary>The last records of a producer with acks=0 still count.</summary>
+    /// <summary>
+    /// Returns whether a request still runs after its client disconnects. Produce does, so an acks=0 producer's last records are stored.
+    /// </summary>
     public bool OutlastsClose(PooledBuffer frame) => frame.Span is [0, (byte)ApiKey.Produce, ..];
 
     public RequestRun Start(PooledBuffer frame, Connection connection) => Start(frame, connection, connection.Caller);

@@ -21,7 +21,9 @@ internal sealed class EntryMemory(int entryCount) : IDisposable
         _budget = budget;
     }
 
-    /// <summary>Returns false, and changes nothing, if <paramref name="budget"/> has no room.</summary>
+    /// <summary>
+    /// Moves the memory charge to another budget. Returns false, and changes nothing, if <paramref name="budget"/> has no room.
+    /// </summary>
     public bool TryMoveTo(MemoryBudget budget)
     {
         if (_budget == budget)

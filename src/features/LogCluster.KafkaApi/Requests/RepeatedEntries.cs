@@ -3,15 +3,15 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
-/// A few bytes name a group or a partition, whose description may take megabytes or a search of a log. A request that names it again and
-/// again would multiply that. So a request that only reads gets results for its first few repetitions, as from Kafka, and none for the
-/// others. Each thing that it names still has a result. Other APIs, such as Metadata and DescribeGroups, describe each thing once anyway.
+/// Limits duplicate entries in read-only requests, because describing one group or partition may take megabytes or a log search. The first
+/// few duplicates get results, as in Kafka, and the rest are removed. Every distinct resource still gets a result. Other APIs, such as
+/// Metadata and DescribeGroups, already describe each resource once.
 /// </summary>
 internal static class RepeatedEntries
 {
     private const int RepetitionsMax = 4;
 
-    /// <summary>Runs before the access is checked, because each denied entry gets a result too.</summary>
+    /// <summary>Removes excess duplicates from a request. Call it before authorization, because denied entries also get results.</summary>
     /// <param name="hasManyEntries">False for a request of a usual size. Such a fetch is too frequent to search it.</param>
     public static void RemoveFrom(IMessage message, bool hasManyEntries)
     {

@@ -3,7 +3,7 @@ using LogCluster.Protocol;
 
 namespace LogCluster.KafkaApi.Requests;
 
-/// <summary>How a request passes a gateway, on this node or on another. The default is a request that passes none.</summary>
+/// <summary>Describes how a local or remote gateway relays a request. The default value means that no gateway is involved.</summary>
 /// <param name="Router">Gets the decoded request in place of its handler.</param>
 /// <param name="IsSplit">The handler sees only a part, and the gateway charges the bytes of the whole.</param>
 /// <param name="EarlyCompletion">Ends the wait of a fetch; null for other requests.</param>
@@ -12,7 +12,7 @@ internal readonly record struct RequestRelay(IRequestRouter? Router, bool IsSpli
 /// <summary>Decides which nodes serve a request.</summary>
 internal interface IRequestRouter
 {
-    /// <summary>Returns the frame of the response; null for none. The caller ends the context afterwards.</summary>
+    /// <summary>Routes a request, and returns its response frame, or null for no response. The caller then ends the context.</summary>
     ValueTask<WireWriter?> RespondAsync<TRequest, TResponse>(
         ApiHandler<TRequest, TResponse> handler,
         TRequest request,

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.KafkaApi.Requests;
 
 /// <summary>
-/// Notices clients that ask for metadata again and again, and never come to the address that it gives for this node. Mostly they cannot
-/// reach it. A monitor looks the same, so this is only a warning. A client is a host with a client id. Thread-safe.
+/// Detects clients that repeatedly request metadata but never connect to this node's advertised address, usually because it is unreachable.
+/// Monitoring tools behave the same, so this is only a warning. Clients are identified by host and client id. Thread-safe.
 /// </summary>
 public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILogger logger)
 {
@@ -17,17 +17,19 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
     private const int ClientIdLengthMax = 256;
     private const int RequestsMin = 3;
 
-    /// <summary>A client that works has come back long before.</summary>
+    /// <summary>The time after which a client counts as stranded. A working client reaches the advertised address much sooner.</summary>
     private static readonly TimeSpan AbsenceMin = TimeSpan.FromSeconds(10);
 
-    /// <summary>Shorter than the five minutes after which an idle client refreshes its metadata.</summary>
+    /// <summary>
+    /// The silence after which a client is no longer listed. It is shorter than an idle client's five-minute metadata refresh interval.
+    /// </summary>
     private static readonly TimeSpan SilenceMax = TimeSpan.FromMinutes(2);
 
     private readonly Lock _lock = new();
     private readonly ConcurrentDictionary<(string Host, string? ClientId), Absence> _absent = new();
     private volatile bool _expectsAny;
 
-    /// <summary>Those that have asked within the last two minutes, by host.</summary>
+    /// <summary>Lists the stranded clients that requested metadata within the last two minutes, ordered by host.</summary>
     public List<StrandedClientList.StrandedClient> List() =>
         [
             .. _absent
@@ -41,7 +43,7 @@ public sealed partial class StrandedClients(NodeId self, TimeProvider time, ILog
                 .OrderBy(one => one.Host, StringComparer.Ordinal),
         ];
 
-    /// <summary>Expects the client if it needs this node: as its only broker, or as the leader of a partition that it asked for.</summary>
+    /// <summary>Starts tracking a client if this node is its only broker, or leads a partition that it requested.</summary>
     internal void OnMetadata(MetadataRequest request, MetadataResponse response, RequestContext context)
     {
         var own = response.Brokers.Find(broker => broker.NodeId == self.Value || broker.NodeId == GatewaySettings.BrokerId);

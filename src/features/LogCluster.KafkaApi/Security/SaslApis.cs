@@ -5,8 +5,8 @@ using LogCluster.Protocol;
 namespace LogCluster.KafkaApi.Security;
 
 /// <summary>
-/// SaslHandshake 0-1 and SaslAuthenticate 0-2 where no authentication is due: on a listener without SASL, or after authentication. The
-/// guard of a connection answers all others before they come here.
+/// Handles SaslHandshake 0-1 and SaslAuthenticate 0-2 on a listener without SASL, or after authentication. The guard of a connection
+/// answers all others before they come here.
 /// </summary>
 public static class SaslApis
 {

@@ -69,6 +69,7 @@ public sealed class ScramApis(ControllerClient controller, MetadataCache metadat
         return response;
     }
 
+    /// <summary>An update or deletion of one SCRAM credential.</summary>
     /// <param name="Salt">Null for a deletion.</param>
     private sealed record Change(string User, ScramMechanism? Mechanism, byte[]? Salt);
 }

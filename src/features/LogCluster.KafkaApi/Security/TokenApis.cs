@@ -42,7 +42,8 @@ public sealed class TokenApis(ControllerClient controller, MetadataCache metadat
         ];
 
     /// <summary>
-    /// Plain text and one-way TLS leave a caller anonymous, and a token must not yield further tokens. This holds for super users too.
+    /// Returns whether a caller may use the token APIs. Anonymous callers (plaintext or one-way TLS) and token-authenticated callers may
+    /// not, even as superusers.
     /// </summary>
     public static bool IsOpenTo(Caller caller) => !caller.IsTokenAuthenticated && caller.Principal != Principal.Anonymous;
 }

@@ -36,7 +36,7 @@ public sealed class DeleteTopicsHandler(TopicService topics, MetadataCache metad
     protected override async ValueTask<DeleteTopicsResponse?> HandleAsync(DeleteTopicsRequest request, RequestContext context) =>
         await topics.DeleteAsync(context.Sender, request, context.Version);
 
-    /// <summary>As in Kafka, a caller that may describe a topic learns the name for an id that it may not delete.</summary>
+    /// <summary>Adds the name of a topic whose deletion by id was denied, if the caller may describe that topic, as Kafka does.</summary>
     private void NameDenied(DeleteTopicsResponse response, RequestContext context)
     {
         foreach (var result in response.Responses.Where(result => result is { Name: null, ErrorCode: ErrorCode.TopicAuthorizationFailed }))

@@ -14,10 +14,10 @@ using LogCluster.Replication;
 
 namespace LogCluster.KafkaApi.Transactions;
 
-/// <summary>The rule that the handlers of transactions share. The coordinator decides; they only adapt to the version.</summary>
+/// <summary>Adapts transaction coordinator errors to the request version, for all transaction handlers.</summary>
 internal static class TransactionApis
 {
-    /// <summary>Clients of old versions know another error for a producer that was fenced.</summary>
+    /// <summary>Maps PRODUCER_FENCED to the error code that old clients understand.</summary>
     public static ErrorCode ForOldClients(ErrorCode error, bool isOld) =>
         isOld && error == ErrorCode.ProducerFenced ? ErrorCode.InvalidProducerEpoch : error;
 }
@@ -34,7 +34,9 @@ public sealed class AddPartitionsToTxnHandler(TransactionCoordinator transaction
 
     private const short FencedVersion = 2;
 
-    /// <summary>Other brokers ask for many producers over one connection. Their commands are posted before the first wait.</summary>
+    /// <summary>
+    /// Always true, because brokers send the requests of many producers over one connection. Commands are posted before the first wait.
+    /// </summary>
     public override bool IsPipelined => true;
 
     protected override Admission Authorize(AddPartitionsToTxnRequest request, RequestContext context)
@@ -234,12 +236,12 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
 {
     private const sbyte OwnEpochVersion = 2;
 
-    /// <summary>
-    /// All markers are appended before the first wait, so that those of several transactions are replicated side by side.
-    /// </summary>
+    /// <summary>Always true: all markers are appended before the first wait, so several transactions replicate concurrently.</summary>
     public override bool IsPipelined => true;
 
-    /// <summary>Administrators abort hanging transactions with it (KIP-1037).</summary>
+    /// <summary>
+    /// Requires CLUSTER_ACTION or ALTER on the cluster. The latter lets administrators abort hanging transactions (KIP-1037).
+    /// </summary>
     protected override Admission Authorize(WriteTxnMarkersRequest request, RequestContext context) =>
         context.Access.Allows(AclOperation.Alter, Resource.Cluster)
             ? Allowed
@@ -305,7 +307,7 @@ public sealed class WriteTxnMarkersHandler(MarkerWriter markers, MemoryBudget in
     }
 }
 
-/// <summary>DescribeTransactions 0 (KIP-664).</summary>
+/// <summary>DescribeTransactions 0 (KIP-664): returns the transaction state of each requested transactional id.</summary>
 public sealed class DescribeTransactionsHandler(TransactionCoordinator transactions)
     : ApiHandler<DescribeTransactionsRequest, DescribeTransactionsResponse>
 {

@@ -195,6 +195,7 @@ internal sealed class ChannelConsumers(IConsumerChannel channel, ClientSession s
             session.Waits.ForeverAsync(() => IsOver() || !leaderSessions.Exists(leaderSession => leaderSession.WantsOne));
     }
 
+    /// <summary>Settles a delivery with the given outcome.</summary>
     /// <param name="annotations">The encoded annotations that the consumer adds to the message.</param>
     public void Settle(UnsettledDelivery delivery, Settlement outcome, ReadOnlyMemory<byte> annotations = default)
     {

@@ -355,10 +355,11 @@ internal sealed class ChannelPublisher
             _channel.Post(() => Interlocked.Exchange(ref _isNoticePosted, false));
     }
 
+    /// <summary>A published message with its routing result.</summary>
     /// <param name="Exchange">Null for the default exchange.</param>
     private sealed record Routed(AmqpMessage Message, AmqpExchange? Exchange, bool IsMandatory)
     {
-        /// <summary>Only the head, until <see cref="AttachBody"/> is called.</summary>
+        /// <summary>The message, which contains only the head until <see cref="AttachBody"/> is called.</summary>
         public AmqpMessage Message { get; set; } = Message;
 
         public List<AmqpQueue> Queues { get; } = [];

@@ -25,6 +25,7 @@ internal sealed class ClientSession
     private readonly VirtualHostPermissions _hostPermissions;
     private RequestUsage? _usage;
 
+    /// <summary>Creates the session of a connection in a virtual host.</summary>
     /// <param name="user">The name that the property user-id of its messages must have.</param>
     public ClientSession(QueueFrontend frontend, Connection connection, string virtualHost, string user, IStrandOwner owner)
     {
@@ -86,7 +87,7 @@ internal sealed class ClientSession
 
     public SessionAdmission Admission { get; }
 
-    /// <summary>The names of the queues that it may have declared as exclusive.</summary>
+    /// <summary>The names of the exclusive queues that this session may have declared.</summary>
     public HashSet<string> ExclusiveQueues { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The monotonic time until which the client's quota blocks deliveries.</summary>

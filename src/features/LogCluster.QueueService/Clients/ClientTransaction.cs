@@ -45,6 +45,7 @@ public sealed class ClientTransaction
         _arrivingCount++;
     }
 
+    /// <summary>Completes a send that <c>BeginSend</c> announced.</summary>
     /// <param name="failure">Why the message was not accepted, which fails the commit; otherwise null.</param>
     public void EndSend(string? failure)
     {

@@ -27,6 +27,7 @@ internal interface IConsumerChannel : IChannel
     /// <summary>Schedules a flush of the publisher and the consumers at the end of this turn.</summary>
     void Touch();
 
+    /// <summary>Delivers a message to a consumer.</summary>
     /// <param name="tag">Names the delivery in its settlement.</param>
     void Deliver(string consumerTag, ulong tag, DeliveryHistory history, AmqpMessage message);
 

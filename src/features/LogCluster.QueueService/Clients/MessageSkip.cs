@@ -91,6 +91,7 @@ internal sealed class MessageSkip(ClientSession session, SkipRequest request)
         );
 }
 
+/// <summary>A request to remove one message from a queue by partition and offset.</summary>
 /// <param name="Target">The queue in which to park the message; null for the dead-letter exchange, if there is one.</param>
 /// <param name="Discards">Whether to bypass the dead-letter exchange.</param>
 internal sealed record SkipRequest(string Queue, int Partition, long Offset, string? Target, bool Discards, bool IsDryRun);

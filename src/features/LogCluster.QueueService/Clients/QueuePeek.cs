@@ -21,7 +21,7 @@ namespace LogCluster.QueueService.Clients;
 /// </summary>
 internal sealed class QueuePeek(QueueFrontend frontend, LeaderTable leaders, RpcContext context)
 {
-    /// <summary>A response gets no further message when it has this size.</summary>
+    /// <summary>The response size after which no further message is added.</summary>
     private const int ResponseBytesMax = 256 << 10;
 
     private readonly SessionPermissions _permissions = new(frontend.Node, context.Sender.Caller);
@@ -30,7 +30,9 @@ internal sealed class QueuePeek(QueueFrontend frontend, LeaderTable leaders, Rpc
 
     private Client Client => new(context.Sender.Caller, context.Sender.ClientId, context.Sender.Request, context.Connection);
 
-    /// <summary>Errors: TOPIC_AUTHORIZATION_FAILED, and the retriable errors of a fetch.</summary>
+    /// <summary>
+    /// Returns the requested messages without consuming them. Errors: TOPIC_AUTHORIZATION_FAILED, and the retriable errors of a fetch.
+    /// </summary>
     public async Task<RpcResult<PeekQueueResponse>> ServeAsync(PeekQueueRequest request)
     {
         var topic = Resource.Topic(request.Topic);

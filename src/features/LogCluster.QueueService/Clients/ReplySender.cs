@@ -3,8 +3,8 @@ using LogCluster.QueueService.Publishing;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Sends the direct replies of one channel, in their order. Each call to another node copies the body. So a message with several addresses
-/// goes to one after the other, and only to those that exist. Only the strand uses it.
+/// Sends a channel's direct replies in order. Each call to another node copies the body, so a message goes to its existing addresses one at
+/// a time. Used only on the strand.
 /// </summary>
 internal sealed class ReplySender(ClientSession session)
 {

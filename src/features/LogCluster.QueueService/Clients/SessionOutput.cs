@@ -5,11 +5,11 @@ using LogCluster.Protocol.Amqp;
 namespace LogCluster.QueueService.Clients;
 
 /// <summary>
-/// Gathers the frames of a turn, so that they leave with one system call. While the client does not read, small frames continue gathering.
+/// Buffers the frames of a turn, to send them with one system call. While the client is not reading, small frames keep accumulating.
 /// </summary>
 internal sealed class SessionOutput(ClientSession session)
 {
-    /// <summary>Above it, methods that would add to the output wait.</summary>
+    /// <summary>The unsent bytes above which methods that produce output must wait.</summary>
     private const int UnsentBytesMax = 4 << 20;
 
     /// <summary>The smallest buffer that can spill. Smaller ones usually fit into the socket buffer, and avoid an extra copy.</summary>
@@ -36,10 +36,13 @@ internal sealed class SessionOutput(ClientSession session)
 
     public bool IsFull => UnsentBytes > UnsentBytesMax;
 
-    /// <summary>More than deliveries alone would cause.</summary>
+    /// <summary>Whether the unsent output exceeds what deliveries alone could produce.</summary>
     public bool IsOverfull => UnsentBytes > UnsentBytesMax + (2L * AmqpMessage.BodyBytesMax);
 
-    /// <summary>The end of each send causes a turn of the strand.</summary>
+    /// <summary>
+    /// Sends the buffered frames when due, and spills large stalled buffers under memory pressure. Each completed send schedules a strand
+    /// turn.
+    /// </summary>
     public void Flush()
     {
         if (_sendCount == 0 || _isShut || _buffer?.MemoryBytes >= GatheredBytesMax)
@@ -52,7 +55,7 @@ internal sealed class SessionOutput(ClientSession session)
         }
     }
 
-    /// <summary>Sends what it has, and drops all later frames.</summary>
+    /// <summary>Sends the buffered frames, and discards all later frames.</summary>
     public void Shut()
     {
         _ = SendAsync();

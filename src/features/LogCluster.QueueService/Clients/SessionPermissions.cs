@@ -156,6 +156,7 @@ internal sealed class SessionPermissions(AmqpContext node, Caller caller)
             ? null
             : _access.FindDenial(operation, target);
 
+    /// <summary>Throws unless the client may perform an operation on the target.</summary>
     /// <param name="subject">Names the queue or the exchange in the error.</param>
     public void Require(object subject, AclOperation operation, Protection target)
     {

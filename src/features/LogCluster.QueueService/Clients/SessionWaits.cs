@@ -20,6 +20,7 @@ internal sealed class SessionWaits(AmqpContext node, Alarm alarm)
     private readonly List<Waiter> _waiters = [];
     private long _abandonedEndMs = long.MaxValue;
 
+    /// <summary>Waits until a condition is true. Throws <c>AmqpException</c> on timeout.</summary>
     /// <param name="awaited">Describes the awaited resource in the timeout error.</param>
     public Task UntilAsync(Func<bool> condition, string awaited) =>
         Add(condition, awaited, node.MonotonicMs + TimeoutMs, needsClient: true);

@@ -61,6 +61,7 @@ internal sealed class UnsettledDeliveries
         [.. _inOrder.TakeWhile(delivery => delivery.Tag <= tag).Where(delivery => delivery.Pending is null)];
 }
 
+/// <summary>A delivery that the client has not acknowledged or rejected yet.</summary>
 /// <param name="Consumer">Null for basic.get.</param>
 internal sealed record UnsettledDelivery(ulong Tag, LeaderSession LeaderSession, ChannelConsumer? Consumer, long Offset, int LeaderEpoch)
 {

@@ -83,7 +83,7 @@ internal sealed class DeadLetterOutbox(DeclaredNotes.StoredOutbox state, DeadLet
     /// </summary>
     public bool WaitsForRoom { get; private set; }
 
-    /// <summary>Why its letters wait; null while they move.</summary>
+    /// <summary>Why the outbox's letters are blocked; null while it makes progress.</summary>
     public WaitReason? Obstacle =>
         IsStuck && Fault is { } fault ? WaitReason.Other(fault).ForTarget(Topic is "" ? Target?.Name ?? "" : Topic) : null;
 

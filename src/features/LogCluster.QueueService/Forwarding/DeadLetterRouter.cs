@@ -463,6 +463,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
             notes.Letters.Add(new() { Offset = offset, Reason = DeadRecords.StoredNumberOf(_letters[offset].Reason) });
     }
 
+    /// <summary>The routing and delivery state of one dead letter.</summary>
     /// <param name="notBeforeMs">It is not routed before this time, on the monotonic clock.</param>
     private sealed class Letter(DeathReason reason, long notBeforeMs)
     {
@@ -472,7 +473,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
 
         public int OutboxCount { get; set; }
 
-        /// <summary>The outboxes that have it in their tails; null if none ever had.</summary>
+        /// <summary>The outboxes whose tails contain this letter; null if it was never in a tail.</summary>
         public List<DeadLetterOutbox>? Tails { get; set; }
 
         public AmqpMessage? Kept { get; set; }

@@ -19,6 +19,7 @@ internal sealed class BrowseOrder
     /// <summary>The highest priority below the current one that this pass has seen.</summary>
     private int _nextPriority = LastPass;
 
+    /// <summary>Starts or resumes browsing with a cursor.</summary>
     /// <param name="bookmark">Where to resume; empty to begin.</param>
     public BrowseOrder(QueueCursor cursor, QueueCursors queue, List<long> bookmark)
     {

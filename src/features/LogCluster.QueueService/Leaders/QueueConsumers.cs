@@ -49,7 +49,7 @@ internal sealed class QueueConsumers(AmqpQueue queue, IQueueStore store, AmqpCon
     /// <summary>The deliveries that the window has made, and whose messages are still to be read.</summary>
     private readonly List<PendingDelivery> _unread = [];
 
-    /// <summary>Null until the queue has a selector, a browser or a message group.</summary>
+    /// <summary>The cursor-based consumers; null until the queue has a selector, a browser or a message group.</summary>
     private CursorConsumers? _cursors;
     private long _rereadAtMs = long.MinValue;
 

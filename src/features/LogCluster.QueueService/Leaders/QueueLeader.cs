@@ -172,8 +172,8 @@ internal sealed class QueueLeader
     }
 
     /// <summary>
-    /// Applies the states of all channels before anything is delivered. It then goes through all commands in their order, so that each
-    /// break has its effect. Nothing was delivered in between, so a state may be applied twice.
+    /// Collects and applies all channel states before the first delivery. Then replays all commands in order, so that each link failure
+    /// takes effect. Applying a state twice is safe, because nothing is delivered in between.
     /// </summary>
     private async Task CollectClaimsAsync()
     {

@@ -52,6 +52,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
 
     public void OnUsed() => (_usedMs, _search) = (Node.MonotonicMs, null);
 
+    /// <summary>Records that the last consumer has left, and schedules the deletion of an auto-delete queue.</summary>
     /// <param name="graceMs">How long an auto-delete queue waits for another consumer.</param>
     public void OnLastConsumerLeft(int graceMs)
     {
@@ -112,7 +113,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
 
     private sealed class Search
     {
-        /// <summary>Null while the search runs. Another thread may set it.</summary>
+        /// <summary>The search result, which another thread may set; null while the search runs.</summary>
         public SearchResult? Result
         {
             get => Volatile.Read(ref field);
@@ -120,6 +121,7 @@ internal sealed class QueueLifetime(AmqpQueue queue, IQueueStore store, ForwardS
         }
     }
 
+    /// <summary>The result of a search for delayed messages.</summary>
     /// <param name="LastDueMs">See <see cref="DelaySurvey.FindLastDueMsAsync"/>.</param>
     private sealed record SearchResult(long? LastDueMs, long EndMs);
 }

@@ -75,6 +75,7 @@ internal sealed class TransactionParticipant(
     private void Track((long Id, short Epoch) producer, string transactionalId) =>
         _undecided[producer] = (transactionalId, node.MonotonicMs + CommitAttempts.TimeoutMs);
 
+    /// <summary>Prepares a transaction's settlements in the delivery window.</summary>
     /// <param name="transactionalId">Null for a one-phase commit, which applies the settlements immediately.</param>
     private ErrorCode Prepare(string? transactionalId, (long Id, short Epoch) producer, List<ParticipantCall.EnlistedSettlement> enlisted)
     {

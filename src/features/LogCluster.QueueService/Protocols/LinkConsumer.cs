@@ -54,7 +54,10 @@ public sealed class LinkConsumer : LinkEndpoint, IConsumerChannel
 
     bool IConsumerChannel.IsOutputFull => Credit == 0 || !_owner.IsOpen || _owner.IsCongested;
 
-    /// <summary>Unsettled deliveries may use an eighth of the memory that they leave free, so that new links still find room.</summary>
+    /// <summary>
+    /// Whether deliveries must pause because the link is not open, is congested, or lacks memory. Unsettled deliveries may use an eighth of
+    /// the memory that they leave free, so that new links still find room.
+    /// </summary>
     bool IConsumerChannel.IsBusy => !_owner.IsOpen || _owner.IsCongested || 8 * _memory.Bytes > _memory.Budget.FreeBytes;
 
     /// <summary>Starts consuming from a queue, or browsing it.</summary>

@@ -23,7 +23,10 @@ public interface IQueueProtocol
 /// <summary>The frames of a connection from its protocol header until it opens. Called by the receive loop.</summary>
 public interface IHandshake
 {
-    /// <summary>Returns the connection after the last frame, and null before. An <see cref="IOException"/> rejects the client.</summary>
+    /// <summary>
+    /// Handles one handshake frame. Returns the connection after the last frame, and null before. An <see cref="IOException"/> rejects the
+    /// client.
+    /// </summary>
     Task<QueueConnection?> ReadAsync(ReadOnlyMemory<byte> frame);
 }
 

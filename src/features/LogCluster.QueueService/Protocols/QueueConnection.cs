@@ -31,6 +31,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     private bool _isCleanedUp;
     private bool _isDisconnected;
 
+    /// <summary>Creates the connection and its session after a successful handshake.</summary>
     /// <param name="login">A login that has entered its virtual host.</param>
     protected QueueConnection(ClientLogin login, ConnectionParameters parameters)
     {
@@ -207,6 +208,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
 
     protected abstract void WriteHeartbeat();
 
+    /// <summary>Writes the frame that closes the connection.</summary>
     /// <param name="reason">Null to confirm the client's own close.</param>
     protected abstract void WriteClose(AmqpException? reason);
 
@@ -310,7 +312,7 @@ public abstract class QueueConnection : IStrandOwner, IOpenConnection
     }
 
     /// <summary>
-    /// Runs twice per heartbeat interval. It counts its own runs, so a pause of this node is not held against the client.
+    /// Sends and checks heartbeats, twice per interval. It counts its own runs, so a pause of this node cannot time out the client.
     /// </summary>
     private void Beat(long monotonicMs)
     {

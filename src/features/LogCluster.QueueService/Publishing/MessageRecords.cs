@@ -16,6 +16,7 @@ namespace LogCluster.QueueService.Publishing;
 /// </summary>
 internal static class MessageRecords
 {
+    /// <summary>Appends a message to a batch as a record.</summary>
     /// <param name="headers">A reusable scratch list.</param>
     public static void Append(
         RecordBatchBuilder batch,

@@ -210,7 +210,7 @@ internal sealed class TopicWriter(AmqpQueue queue, int partition, LengthGuard gu
     /// <summary>How long after a write the leader is assumed to remember the producer.</summary>
     private const int RememberedMs = 5_000;
 
-    /// <summary>Smaller batches wait for their predecessor, and grow meanwhile.</summary>
+    /// <summary>The minimum size of a pipelined batch. Smaller batches wait for their predecessor, and grow meanwhile.</summary>
     private static int PipelinedBytesMin => Knob.Of(CostlyBatchBytes);
 
     /// <summary>The first attempts of the batches behind the current one, in order.</summary>

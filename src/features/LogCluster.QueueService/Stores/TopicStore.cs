@@ -42,7 +42,10 @@ internal sealed class TopicStore(AmqpQueue queue, SharePartition share, AmqpCont
 
     public long EndOffset => Log.LogEndOffset;
 
-    /// <summary>Until the first read, the size of a short log shows whether its messages are large.</summary>
+    /// <summary>
+    /// Whether the next read is likely to be too large for the event loop. Until the first read, the size of a short log shows whether its
+    /// messages are large.
+    /// </summary>
     public bool HasBulkMessages => _buffers.HasReadBulk ?? Log.SizeBytes > node.BulkBytes * Math.Max(1, Log.LogEndOffset);
 
     private MessageLog Messages => field ??= new(share, _buffers);

@@ -165,7 +165,10 @@ internal readonly struct AmqpAccess(Authorizer authorizer, Caller caller, string
             : ofKafka;
     }
 
-    /// <summary>A declaration of an existing queue or exchange is authorized as Describe, and RabbitMQ requires configure for it.</summary>
+    /// <summary>
+    /// Maps an ACL operation to a RabbitMQ permission. A declaration of an existing queue or exchange is authorized as Describe, and
+    /// RabbitMQ requires configure for it.
+    /// </summary>
     private static PermissionKind KindOf(AclOperation operation) =>
         operation switch
         {

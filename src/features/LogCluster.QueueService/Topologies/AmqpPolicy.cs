@@ -20,7 +20,7 @@ internal sealed class AmqpPolicy(PolicyRecord record)
 
     private const int StepsPerExistingName = 1_000;
 
-    /// <summary>Null if an older release accepted a pattern that this one does not support.</summary>
+    /// <summary>The compiled pattern; null if an older release accepted a pattern that this release does not support.</summary>
     private readonly BoundedRegex? _pattern = BoundedRegex.TryParse(record.Pattern, out var regex, out _) ? regex : null;
 
     /// <summary>The topic permission that the owner had when it set the policy; null if none restricted it.</summary>

@@ -25,6 +25,7 @@ internal static class ResourceNames
     private const int PrefixLengthMax = 60;
     private const int StemLengthMax = 160;
 
+    /// <summary>Returns the Kafka resource name for a queue or exchange.</summary>
     /// <param name="virtualHosts">All virtual hosts of the cluster.</param>
     /// <param name="mustHash">The plain name has turned out to collide with that of another topic.</param>
     public static string Of(string virtualHost, string name, IEnumerable<string> virtualHosts, bool mustHash = false)

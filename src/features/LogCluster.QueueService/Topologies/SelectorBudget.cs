@@ -9,7 +9,7 @@ namespace LogCluster.QueueService.Topologies;
 /// </summary>
 internal static class SelectorBudget
 {
-    /// <summary>A selector of this cost is always accepted, because writing the message to its queue would cost more.</summary>
+    /// <summary>The selector cost that is always accepted, because writing the message to its queue would cost more.</summary>
     private const int FreeSteps = 100;
 
     /// <summary>The limit per user and topic: about a quarter of a millisecond.</summary>

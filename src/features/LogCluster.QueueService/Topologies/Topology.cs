@@ -50,6 +50,7 @@ internal sealed class Topology(bool routes = false)
     /// <summary>A counter that increases with each policy change.</summary>
     public long PolicyChanges { get; private set; }
 
+    /// <summary>Encodes a topology object as a state record.</summary>
     /// <param name="value">Null deletes the object.</param>
     public static StateRecord RecordOf(Uuid id, IMessage? value)
     {

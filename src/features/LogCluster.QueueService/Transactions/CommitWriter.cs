@@ -94,6 +94,7 @@ internal sealed class CommitWriter(
         return Math.Max(1, messages.TakeWhile(message => (room -= message.Bytes.Length) >= 0).Count());
     }
 
+    /// <summary>Sends a request to a participant's queue leader, with retries.</summary>
     /// <param name="newRequest">Creates the request of each attempt, because sending it releases its bodies.</param>
     private async Task CallAsync(ParticipantWork work, Func<ParticipantOperation> newRequest)
     {

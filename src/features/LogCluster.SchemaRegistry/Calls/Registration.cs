@@ -48,6 +48,7 @@ internal sealed class Registration
             ?? throw new RejectedCallException(RegistryError.SchemaNotFound, "Schema not found");
     }
 
+    /// <summary>Checks the submitted schema's compatibility without registering it.</summary>
     /// <param name="version">The version to check against; null for the versions that a registration would check.</param>
     public JsonObject Test(string? version)
     {

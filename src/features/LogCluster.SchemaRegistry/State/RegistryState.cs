@@ -106,6 +106,7 @@ internal sealed class StoredSchema(int id, SchemaSource source, Guid? storedGuid
 
 internal sealed record SchemaUses(StoredSchema Schema, ImmutableList<(string Subject, int Version)> Users);
 
+/// <summary>One version of a subject, with its schema.</summary>
 /// <param name="Keys">Each spelling of its key in the log. Compaction compares bytes, so each needs its own tombstone.</param>
 /// <param name="UnknownFields">The fields of its record that only other registries know, as members of JSON.</param>
 internal sealed record SubjectVersion(

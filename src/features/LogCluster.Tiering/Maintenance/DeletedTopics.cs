@@ -145,7 +145,10 @@ internal sealed class DeletedTopics(TieringServices services, MetadataCache meta
         _sweepProblem = problem;
     }
 
-    /// <summary>A restore can recreate a topic with the same id, so the topic must also be absent now.</summary>
+    /// <summary>
+    /// Returns whether a topic was deleted before this node started. A restore can recreate a topic with the same id, so the topic must
+    /// also be absent now.
+    /// </summary>
     private bool WasDeletedBeforeStart(Uuid topicId) =>
         metadata.TopicsDeletedBeforeStart.Contains(topicId) && metadata.Current.FindTopic(topicId) is null;
 

@@ -15,8 +15,8 @@ namespace LogCluster.Tiering.Maintenance;
 internal sealed class EarlyUploads(PartitionTable partitions, LeaderRouter router, NodeRuntime runtime)
 {
     /// <summary>
-    /// Segments that are too small to roll use at most one part in this many of a disk. Without a minimum size, a disk that other data has
-    /// filled would produce tiny objects indefinitely.
+    /// The divisor of the disk size that bounds the total size of segments too small to roll. Without a minimum size, a disk that other
+    /// data has filled would produce tiny objects indefinitely.
     /// </summary>
     private const int UnrolledDiskParts = 8;
 

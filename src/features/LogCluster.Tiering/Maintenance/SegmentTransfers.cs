@@ -17,6 +17,7 @@ internal sealed class SegmentTransfers(TieringServices services)
 {
     private long WallClockMs => services.Time.WallClockMs();
 
+    /// <summary>Uploads a segment, and records the start and completion of the upload.</summary>
     /// <param name="id">A unique id for this upload attempt.</param>
     /// <param name="isLeading">
     /// Aborts the upload when it returns false. This only saves work: epochs decide which records are valid.

@@ -48,7 +48,7 @@ internal sealed class TierMaintenance(RemoteLog remote)
     /// <summary>The segment id of the last upload, which is not abandoned while it runs.</summary>
     public Uuid UploadId { get; set; }
 
-    /// <summary>A follower that is low on disk space waits for the upload of the records below this offset. Thread-safe.</summary>
+    /// <summary>The offset below which a follower that is low on disk space needs records uploaded. Thread-safe.</summary>
     public long WantedEndOffset
     {
         get => Volatile.Read(ref _wantedEndOffset);

@@ -35,6 +35,7 @@ public sealed class Bucket(IObjectStore store, BucketSettings settings, LiveConf
 
     public SegmentKeys Keys => new(settings.KeyPrefix, config.Current.RemoteLogStorageCopyId);
 
+    /// <summary>Uploads one object of a segment.</summary>
     /// <param name="content">A callback that fills the buffer with the next bytes.</param>
     public Task PutAsync(RemoteSegment segment, string ending, long lengthBytes, Action<Memory<byte>> content) =>
         CallAsync(BucketOperation.Copy, deadline => store.PutAsync(

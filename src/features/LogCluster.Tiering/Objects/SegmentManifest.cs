@@ -28,6 +28,7 @@ public sealed record SegmentManifest(IReadOnlyList<Range> Indexes, int ChunkSize
 
     public ReadOnlySpan<byte> Slice(ReadOnlySpan<byte> indexes, IndexKind kind) => indexes[Indexes[(int)kind]];
 
+    /// <summary>Encodes the manifest of a segment as JSON.</summary>
     /// <param name="indexes">The index contents in <see cref="IndexKind"/> order, which is also their order in the object.</param>
     public static byte[] Write(RemoteSegment segment, NodeId broker, IReadOnlyList<byte[]> indexes, int chunkSize)
     {

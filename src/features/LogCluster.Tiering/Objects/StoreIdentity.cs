@@ -29,10 +29,15 @@ public sealed partial class StoreIdentity(
     /// <summary>The number of partitions whose newest segment must exist before a store is adopted.</summary>
     private const int SampleCount = 32;
 
-    /// <summary>Segments uploaded this long before the newest one prove nothing: a lifecycle rule can expire objects after a day.</summary>
+    /// <summary>
+    /// The maximum age of a sampled segment relative to the newest. Older segments prove nothing, because lifecycle rules can expire
+    /// objects after a day.
+    /// </summary>
     private const long SampleAgeMsMax = 12 * 60 * 60 * 1_000;
 
-    /// <summary>Metadata is briefly unavailable during startup and failover, so this many attempts may fail unreported.</summary>
+    /// <summary>
+    /// The number of failed attempts that are not reported, because metadata is briefly unavailable during startup and failover.
+    /// </summary>
     private const int QuietAttempts = 6;
 
     private const int RetryMsMin = 100;
@@ -300,6 +305,7 @@ public sealed partial class StoreIdentity(
     [LoggerMessage(EventId = EventIds.StoreAdopted, Level = LogLevel.Information, Message = "Adopted {Bucket} for tiered storage")]
     private static partial void LogStoreAdopted(ILogger logger, BucketSettings bucket);
 
+    /// <summary>What the cluster metadata records about the object store.</summary>
     /// <param name="Value">The value of the store id setting.</param>
     /// <param name="IsInUse">Whether the segment metadata topic exists.</param>
     private sealed record Recorded(string? Value, bool IsInUse)

@@ -9,6 +9,7 @@ public sealed class TieringMetrics
     private readonly Counter<long> _transferred;
     private readonly Counter<long> _errors;
 
+    /// <summary>Registers the tiered storage metrics.</summary>
     /// <param name="led">The tiered partitions that this node leads.</param>
     /// <param name="isFailing">Returns whether this node has a broker-wide problem with its store.</param>
     public TieringMetrics(Meter meter, Func<IEnumerable<RemoteStatus>> led, Func<bool> isFailing)

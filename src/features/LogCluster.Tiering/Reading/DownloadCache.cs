@@ -340,6 +340,7 @@ public sealed class DownloadCache(MemoryBudget budget, LiveConfig config, TimePr
 /// <param name="Count">The number of consecutive pieces that the download contains.</param>
 public readonly record struct DownloadKey(Uuid Segment, int Piece, int Count = 1);
 
+/// <summary>Describes a download for the cache to schedule.</summary>
 /// <param name="ReservedBytes">The memory that it needs while it runs.</param>
 /// <param name="Run">Throws <see cref="IOException"/>, or <see cref="InvalidDataException"/> for a damaged object.</param>
 public sealed record Download(DownloadKey Key, TopicIdPartition Partition, long ReservedBytes, Func<Task<IDownloaded>> Run);

@@ -30,7 +30,7 @@ public sealed class SegmentReader(Bucket bucket, DownloadCache cache, Action<Rem
     /// <summary>The largest window. 64 MiB sustain 640 MB/s at a latency of 100 ms.</summary>
     private const int WindowMax = 64;
 
-    /// <summary>A large window downloads this many pieces per request, which reduces CPU usage and request charges.</summary>
+    /// <summary>The number of pieces per request for a large window. Grouping reduces CPU usage and request charges.</summary>
     private const int GroupPieces = 4;
 
     /// <summary>The read-ahead window, in pieces. It is a heuristic, so concurrent readers may overwrite each other's updates.</summary>

@@ -18,6 +18,7 @@ public sealed record UploadTrend
     /// <summary>Whether uploads have been due for a whole window and the backlog has grown.</summary>
     public bool IsFallingBehind { get; private init; }
 
+    /// <summary>Returns the trend updated with a new backlog sample.</summary>
     /// <param name="hasCopyDue">Whether an upload is due or running.</param>
     /// <param name="windowMs">The sampling window. The trend covers one to two windows.</param>
     public UploadTrend After(long monotonicMs, long uncopiedBytes, bool hasCopyDue, long windowMs)

@@ -63,6 +63,7 @@ public static class RemoteRecords
             }
         );
 
+    /// <summary>Encodes a segment state update record.</summary>
     /// <param name="isSweep">See <see cref="RemoteLogSegmentMetadataUpdateRecord.IsSweep"/>.</param>
     public static byte[] OfUpdate(RemoteSegment segment, NodeId broker, bool isSweep = false) =>
         Encode(
