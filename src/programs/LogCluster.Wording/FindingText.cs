@@ -41,7 +41,7 @@ public static class FindingText
                     + "named *.damaged contain the truncated data",
             Finding.ReplicasRefetching f =>
                 $"broker {f.Broker} is refetching {Partitions(f.Partitions, "after missing a compaction")}. The replicas rejoin "
-                    + "the ISR automatically if the disk has space for a second copy; until then, an unclean election can restore deleted records",
+                    + "the ISR automatically, given disk space; until then, an unclean election can restore deleted records",
             Finding.ControllersUnknown => "this cluster does not describe its controllers",
             Finding.NoActiveController f => "there is no active controller"
                 + (f.Total == 0 ? "" : $": {Responding(f.Responding, f.Total)}"),

@@ -109,7 +109,7 @@ internal sealed class UserCalls(ApiCall call)
 
     /// <summary>
     /// Sets the tags, and returns the passwords to set. A new user inherits no permissions from a deleted user of that name. Passwords are
-    /// set last, so nobody authenticates while stale permissions remain.
+    /// set last, so no user authenticates while stale permissions remain.
     /// </summary>
     private async Task<List<NewPassword>> PrepareAsync(List<(string User, JsonInput Json)> users)
     {
