@@ -182,7 +182,9 @@ public static class ErrorCodes
                 or ErrorCode.InvalidShareSessionEpoch
                 or ErrorCode.ShareSessionLimitReached;
 
-    /// <summary>Whether a topic refuses a batch for its size or for one of its records. Others of them may pass in another batch.</summary>
+    /// <summary>
+    /// Returns whether the error rejects a batch for its size or for one record. The other records may succeed in another batch.
+    /// </summary>
     public static bool RefusesRecords(this ErrorCode code) =>
         code is ErrorCode.InvalidRecord or ErrorCode.InvalidTimestamp or ErrorCode.MessageTooLarge or ErrorCode.RecordListTooLarge;
 }

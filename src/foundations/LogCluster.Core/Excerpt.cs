@@ -2,7 +2,7 @@ using System.Text;
 
 namespace LogCluster.Core;
 
-/// <summary>Shortens text of a client for responses and log lines, as a client may send 32,767 bytes of it.</summary>
+/// <summary>Shortens client-supplied text, which may have 32,767 bytes, for responses and log lines.</summary>
 public static class Excerpt
 {
     private const int LengthMax = 256;

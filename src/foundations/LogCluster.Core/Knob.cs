@@ -11,10 +11,11 @@ public static class Knob
     [ThreadStatic]
     private static KnobSource? Source;
 
+    /// <summary>Returns the production value, or the value that the simulator has chosen for this knob.</summary>
     /// <param name="min">The smallest value with which the code has to work.</param>
     public static int Of(int real, int min = 1, [CallerMemberName] string name = "") => Source?.Invoke(name, min, real) ?? real;
 
-    /// <summary>Runs code on this thread with other values.</summary>
+    /// <summary>Runs an action on this thread with knob values from the given source.</summary>
     public static void With(KnobSource source, Action run)
     {
         var former = Source;

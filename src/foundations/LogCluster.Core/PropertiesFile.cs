@@ -6,7 +6,7 @@ namespace LogCluster.Core;
 /// <summary>Reads the format of java.util.Properties, which Kafka's server.properties has.</summary>
 public static class PropertiesFile
 {
-    /// <summary>The entries in their order, each with the number of its first line, from 1. No input is an error.</summary>
+    /// <summary>Parses the entries in order, each with its first line number, counted from 1. Parsing never fails.</summary>
     public static IEnumerable<(int Line, string Key, string Value)> Parse(IEnumerable<string> lines)
     {
         var number = 0;

@@ -1,8 +1,6 @@
 namespace LogCluster.Core;
 
-/// <summary>
-/// Records that a log has removed on purpose: all from one offset to below another, or with compaction or in a queue some of them.
-/// </summary>
+/// <summary>An offset range that a log removed on purpose. Compaction and queues may remove only some records of the range.</summary>
 /// <param name="WallClockMs">When the node noticed it, within about a second.</param>
 public sealed record RecordRemoval(RemovalCause Cause, long FromOffset, long EndOffset, long WallClockMs = 0)
 {
@@ -32,6 +30,6 @@ public enum RemovalCause
     /// <summary>A queue, an exchange or a share coordinator has trimmed its own log.</summary>
     Done = 5,
 
-    /// <summary>Acknowledged messages of a queue went before their time, to keep the disk from filling up.</summary>
+    /// <summary>Acknowledged queue messages were deleted early, to keep the disk from filling up.</summary>
     Space = 6,
 }

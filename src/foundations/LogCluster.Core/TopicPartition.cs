@@ -66,8 +66,7 @@ public readonly record struct LeaderEpoch(int Value) : IComparable<LeaderEpoch>
 public readonly record struct OffsetAndEpoch(long Offset, LeaderEpoch Epoch)
 {
     /// <summary>
-    /// Whether a log that ends here is as up to date as one that ends there: it ends in a later epoch, or in the same one and no earlier
-    /// (Raft, 5.4.1).
+    /// Returns whether this log end is at least as up to date as another, comparing epochs and then offsets (Raft, 5.4.1).
     /// </summary>
     public bool Reaches(OffsetAndEpoch other) => Epoch > other.Epoch || (Epoch == other.Epoch && Offset >= other.Offset);
 

@@ -4,12 +4,15 @@ using Microsoft.AspNetCore.Http;
 namespace LogCluster.Http;
 
 /// <summary>
-/// The names by which a server may be called, besides localhost and numeric addresses. Any other could be a stranger's that resolves to
-/// this machine, so that the stranger's page in a browser here can read the responses (DNS rebinding). Immutable.
+/// The host names that a server accepts, besides localhost and IP addresses. This prevents DNS rebinding, in which an attacker's page reads
+/// responses through a name that resolves to this machine. Immutable.
 /// </summary>
 public sealed class AllowedHosts(IReadOnlyList<string> names)
 {
-    /// <summary>One sentence for status 421; null if the request may pass. A request without a name comes from no browser.</summary>
+    /// <summary>
+    /// Returns the message for status 421 if the host name is not allowed; otherwise null. Requests without a host name pass, because
+    /// browsers always send one.
+    /// </summary>
     public string? RefusalOf(HttpRequest request)
     {
         var host = request.Host.Host;

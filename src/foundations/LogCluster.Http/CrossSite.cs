@@ -2,16 +2,18 @@ using Microsoft.AspNetCore.Http;
 
 namespace LogCluster.Http;
 
-/// <summary>
-/// Recognises the requests that the page of another site has made a browser send, with the login that the browser remembers.
-/// </summary>
+/// <summary>Detects cross-site requests, which another site's page makes a browser send with its stored credentials.</summary>
 public static class CrossSite
 {
-    /// <summary>Browsers say so only to HTTPS and to localhost, so a server needs a second guard for its changes.</summary>
+    /// <summary>
+    /// Returns whether the browser marks the request as coming from another site. Browsers do so only for HTTPS and localhost, so changes
+    /// require a second check.
+    /// </summary>
     public static bool IsDeclared(HttpRequest request) => request.Headers["Sec-Fetch-Site"] is ["cross-site" or "same-site"];
 
     /// <summary>
-    /// That guard for a server without pages of its own: a browser names the origin of every request except GET and HEAD.
+    /// Returns whether any web page sent the request, for servers without pages of their own. Browsers send an Origin header with every
+    /// method except GET and HEAD.
     /// </summary>
     public static bool IsFromPage(HttpRequest request) => IsDeclared(request) || request.Headers.Origin.Count > 0;
 }

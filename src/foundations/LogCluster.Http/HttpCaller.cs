@@ -50,7 +50,7 @@ public static class HttpCaller
     /// </summary>
     public static Task UseBasicLoginAsync(HttpContext context, RequestDelegate next) => UseBasicLoginAsync(context, next, OwnRealm);
 
-    /// <summary>The same for a server whose clients expect another realm.</summary>
+    /// <summary>Middleware for Basic authentication with a custom realm.</summary>
     public static async Task UseBasicLoginAsync(HttpContext context, RequestDelegate next, string realm)
     {
         var header = context.Request.Headers.Authorization.ToString();
@@ -80,6 +80,7 @@ public interface IHttpLogin
     /// <summary>False if there is no user that could authenticate.</summary>
     bool HasUsers { get; }
 
+    /// <summary>Verifies the user name and password of an HTTP client.</summary>
     /// <param name="aborted">Ends the wait for the check with a refusal.</param>
     Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted);
 }

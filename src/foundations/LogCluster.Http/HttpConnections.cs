@@ -33,7 +33,7 @@ internal sealed class HttpConnections(int connectionsMax)
         }
     }
 
-    /// <summary>A request of the connection begins or ends.</summary>
+    /// <summary>Records that a request on the connection has started or finished.</summary>
     public void OnRequest(string connectionId, bool isRunning)
     {
         lock (_open)

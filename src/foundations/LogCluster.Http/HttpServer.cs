@@ -18,15 +18,16 @@ namespace LogCluster.Http;
 /// <summary>Serves HTTP on one address. Its owner maps routes on <see cref="App"/>, and then starts it. Disposing stops it.</summary>
 public sealed class HttpServer : IAsyncDisposable
 {
-    /// <summary>Kestrel's default.</summary>
+    /// <summary>The listen backlog, which equals Kestrel's default.</summary>
     private const int Backlog = 512;
 
     private readonly HttpEndpoint _endpoint;
     private readonly HttpConnections _connections;
 
-    /// <summary>Kestrel takes them over when it starts.</summary>
+    /// <summary>The listening sockets, which Kestrel takes over when it starts.</summary>
     private IReadOnlyList<Socket> _sockets = [];
 
+    /// <summary>Configures a server without starting it.</summary>
     /// <param name="json">The shapes that the routes read and write.</param>
     /// <param name="logging">Gets Kestrel's reports, such as the exception of a route; null drops them.</param>
     public HttpServer(HttpEndpoint endpoint, HttpLimits limits, JsonSerializerContext json, ILoggerFactory? logging = null)
@@ -94,7 +95,9 @@ public sealed class HttpServer : IAsyncDisposable
         return builder;
     }
 
-    /// <summary>Returns the port. Throws <see cref="IOException"/> with one plain sentence if the address cannot be used.</summary>
+    /// <summary>
+    /// Starts the server and returns its port. Throws <see cref="IOException"/> with one plain sentence if the address cannot be used.
+    /// </summary>
     public async Task<int> StartAsync()
     {
         try

@@ -12,7 +12,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace LogCluster.Http;
 
 /// <summary>
-/// Carries the calls of the schema registry over HTTP: it guards against browsers, logs the caller in, and bounds the memory of bodies.
+/// Serves the schema registry over HTTP. It rejects cross-site requests, authenticates callers, and limits the memory for bodies.
 /// Thread-safe. Disposing stops it.
 /// </summary>
 /// <param name="admitsStrangers">Whether a caller needs neither a password nor a certificate.</param>
@@ -24,10 +24,10 @@ public sealed class RegistryServer(
     Func<Caller, RegistryCall, Task<RegistryReply>> serve
 ) : IAsyncDisposable
 {
-    /// <summary>The calls of a user with larger bodies take turns.</summary>
+    /// <summary>The body size above which each user's requests run one at a time.</summary>
     private const int SmallBodyBytes = 32 << 10;
 
-    /// <summary>A caller that sends slowly keeps its turn for no longer.</summary>
+    /// <summary>The timeout for receiving a body, which limits how long a slow client blocks other requests.</summary>
     private static readonly TimeSpan BodyTimeMax = TimeSpan.FromSeconds(30);
 
     private readonly HttpServer _server = new(
@@ -37,7 +37,7 @@ public sealed class RegistryServer(
     );
     private readonly ConcurrentDictionary<Principal, AsyncLock> _largeBodies = new();
 
-    /// <summary>For the replies that callers have not read yet.</summary>
+    /// <summary>The memory budget for responses that clients have not read yet.</summary>
     private readonly MemoryBudget _replies = new("replies of the registry", 24 << 20);
 
     /// <inheritdoc cref="HttpServer.StartAsync"/>
@@ -119,6 +119,6 @@ public sealed class RegistryServer(
     }
 }
 
-/// <summary>For a server that writes its JSON itself.</summary>
+/// <summary>A placeholder serializer context for a server that writes its own JSON.</summary>
 [JsonSerializable(typeof(string))]
 internal sealed partial class NoShapes : JsonSerializerContext;

@@ -18,7 +18,10 @@ internal sealed class AddressRace<T>(Func<string, CancellationToken, Task<T>> co
     /// <summary>The outcomes of attempts, and null whenever the delay has passed.</summary>
     private readonly Mailbox<Outcome?> _events = new();
 
-    /// <summary>If all attempts fail, throws the failure of one. A refusal comes first, because it says the most.</summary>
+    /// <summary>
+    /// Returns the first successful connection and its address. If all attempts fail, throws one failure, preferring a refused connection
+    /// as the most informative.
+    /// </summary>
     /// <param name="addresses">At least one, the best first. Read before each attempt, so a late lookup can add more.</param>
     public async Task<(string Address, T Connection)> RunAsync(Func<IEnumerable<string>> addresses, CancellationToken cancellation)
     {

@@ -34,11 +34,11 @@ public sealed class BrokerClient : IDisposable
     private IOException? _broken;
 
     /// <summary>
-    /// The login that has to be repeated, and when. Null while no authentication is due at any time. Belongs to the turn to send.
+    /// The credentials and the time for re-authentication; null if none is required. Only the current sender may access it.
     /// </summary>
     private (ILogin Login, long StartedAt, TimeSpan RenewAfter)? _session;
 
-    /// <summary>Takes ownership of the channel.</summary>
+    /// <summary>Creates a client that takes ownership of a connected channel.</summary>
     public BrokerClient(IFrameChannel channel, string clientId, TimeProvider time)
     {
         _channel = channel;
@@ -124,8 +124,8 @@ public sealed class BrokerClient : IDisposable
     }
 
     /// <summary>
-    /// Sends the request of another client, under its id and without a timeout. Completes when the bytes have left, with the wait for the
-    /// response; that is null if none is expected. Both throw <see cref="IOException"/>.
+    /// Forwards a request under its original client id, without a timeout. Once the request is sent, returns a task for the response, or
+    /// null if none is expected. Both tasks throw <see cref="IOException"/>.
     /// </summary>
     public async Task<Task<BrokerResponse<TResponse>>?> ForwardAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request,
@@ -215,7 +215,9 @@ public sealed class BrokerClient : IDisposable
         }
     }
 
-    /// <summary>Returns the correlation id. A request without a response uses the id of the next request.</summary>
+    /// <summary>
+    /// Registers a pending request and returns its correlation id. A request without a response uses the id of the next request.
+    /// </summary>
     private int Enqueue(PendingRequest? pending)
     {
         lock (_lock)
@@ -304,7 +306,10 @@ public sealed class BrokerClient : IDisposable
     {
         public int CorrelationId { get; set; }
 
-        /// <summary>Takes ownership of the frame. If it is invalid, fails the request and returns the fault.</summary>
+        /// <summary>
+        /// Completes the request from a response frame, and takes ownership of the frame. For an invalid frame, fails the request and
+        /// returns the exception.
+        /// </summary>
         public abstract InvalidFrameException? TryComplete(PooledBuffer frame, PeerAddress remote);
 
         public abstract void Fail(IOException reason);

@@ -74,7 +74,9 @@ public sealed partial class Connection : IDisposable
 
     public PeerAddress Remote => _channel.Remote;
 
-    /// <summary>The peer as its certificate or its last authentication names it. Its frames count in the shares of that user.</summary>
+    /// <summary>
+    /// The peer's identity, from its certificate or last authentication. Frames are charged to this user's memory shares.
+    /// </summary>
     public Caller Caller
     {
         get;
@@ -122,8 +124,8 @@ public sealed partial class Connection : IDisposable
     public bool IsAbandoned => _closed.Task.IsCompleted || _closing.IsCancellationRequested || _channel.HasPeerClosed;
 
     /// <summary>
-    /// True if the node has closed the connection for a trouble of its own, such as a stop or a stalled disk. The end of a forwarded one
-    /// is a trouble of its gateway, unless <see cref="OnClientLeft"/> came before.
+    /// Whether the node closed the connection for its own reasons, such as a shutdown or a stalled disk. Losing a forwarded connection
+    /// counts as the gateway's fault, unless <see cref="OnClientLeft"/> was called first.
     /// </summary>
     public bool IsDismissed { get; private set; }
 
@@ -131,7 +133,8 @@ public sealed partial class Connection : IDisposable
     public CancellationToken Closing => _closing.Token;
 
     /// <summary>
-    /// Set before the start for a connection on trial: judges its first request after any login. False ends the connection.
+    /// Decides from the first request after authentication whether the connection may keep a reserved slot. False closes the connection.
+    /// Set it before the connection starts.
     /// </summary>
     internal Func<PooledBuffer, bool>? MayUseReservation { get; set; }
 
@@ -184,10 +187,12 @@ public sealed partial class Connection : IDisposable
     /// <summary>How many more bytes of responses its user may hold now; 0 while others wait for that memory.</summary>
     public long ResponseRoomBytes => _responseBudget.IsExhausted ? 0 : _responseBudget.FreeBytes;
 
-    /// <summary>Its user holds more than two thirds of the responses that it may.</summary>
+    /// <summary>Whether the connection's user holds more than two thirds of its allowed response memory.</summary>
     public bool IsResponseMemoryLow => _responseBudget.UsedBytes > 2 * _responseBudget.FreeBytes;
 
-    /// <summary>A stuck response closes it as soon as <see cref="IsResponseMemoryLow"/>, and not only when others wait.</summary>
+    /// <summary>
+    /// Whether a stalled response closes the connection as soon as <see cref="IsResponseMemoryLow"/>, even if no other connection waits.
+    /// </summary>
     public bool YieldsMemoryEarly { get; set; }
 
     /// <inheritdoc cref="IFrameChannel.SentBytes"/>
@@ -381,7 +386,7 @@ public sealed partial class Connection : IDisposable
         throw new IOException("The reserved connections are for nodes.");
     }
 
-    /// <summary>Disposes the frame unless it passes.</summary>
+    /// <summary>Passes a frame to the guard, and disposes the frame unless the guard lets it through.</summary>
     private async ValueTask<GuardReply?> InspectAsync(IConnectionGuard guard, PooledBuffer frame)
     {
         var passes = false;

@@ -19,10 +19,10 @@ public sealed record ConnectionLimits
     /// </summary>
     public TimeSpan IdleMax { get; init; } = TimeSpan.FromMinutes(10);
 
-    /// <summary><c>max.connections</c>.</summary>
+    /// <summary><c>max.connections</c>: the maximum number of client connections.</summary>
     public int ConnectionsMax { get; init; } = int.MaxValue;
 
-    /// <summary>The connections of clients together with the links of their gateways, as far as the open files allow.</summary>
+    /// <summary>The combined limit for client connections and gateway upstream connections, derived from the open file limit.</summary>
     public int SocketsMax { get; init; } = int.MaxValue;
 
     /// <summary>What sets <see cref="ConnectionsMax"/>, for the log.</summary>
@@ -32,7 +32,7 @@ public sealed record ConnectionLimits
     public int ReservedMax { get; init; }
 
     /// <summary>
-    /// The listener between brokers, if clients have another one. It may use half of the reserved places without a trial.
+    /// The inter-broker listener, if clients use a separate listener. It may use half of the reserved connection slots unchecked.
     /// </summary>
     public string? NodesListener { get; init; }
 
@@ -45,7 +45,7 @@ public sealed record ConnectionLimits
     /// <summary>The peers that name their clients by the PROXY protocol; null if none does.</summary>
     public Balancers? Balancers { get; init; }
 
-    /// <summary><c>max.connections.per.ip</c>.</summary>
+    /// <summary><c>max.connections.per.ip</c>: the maximum number of connections from one address.</summary>
     public int ConnectionsPerAddressMax { get; init; } = int.MaxValue;
 
     /// <summary>The longest pause within an incoming request, after which its connection is closed.</summary>
@@ -69,6 +69,6 @@ public sealed record ConnectionLimits
 /// <summary>Limits how fast clients may connect (KIP-612). Thread-safe.</summary>
 public interface IConnectionRates
 {
-    /// <summary>Counts a new connection. Returns why it is refused, if it is, and how long its listener accepts no other.</summary>
+    /// <summary>Counts a new connection. Returns the rejection reason, if any, and how long the listener must pause accepting.</summary>
     (string? Refusal, TimeSpan Pause) Admit(string address);
 }

@@ -1,6 +1,6 @@
 namespace LogCluster.Networking;
 
-/// <summary>The time for which a connection starts no request (KIP-219). Its responses still leave. Thread-safe.</summary>
+/// <summary>Throttles a connection by delaying its next request (KIP-219). Responses are still sent. Thread-safe.</summary>
 public sealed class ConnectionMute(TimeProvider time)
 {
     /// <summary>How often a wait looks whether the peer is still there.</summary>
@@ -22,7 +22,7 @@ public sealed class ConnectionMute(TimeProvider time)
             Volatile.Write(ref _endTicks, Math.Max(_endTicks, (time.GetElapsedTime(0) + duration).Ticks));
     }
 
-    /// <summary>Ends early when either side closes the connection. Never fails.</summary>
+    /// <summary>Waits until the throttle time expires or either side closes the connection. Never fails.</summary>
     public async Task WaitAsync(Connection connection)
     {
         while (Left is { Ticks: > 0 } left && !connection.IsAbandoned)

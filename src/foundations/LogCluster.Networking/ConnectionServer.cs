@@ -24,7 +24,7 @@ public sealed partial class ConnectionServer(
     /// <summary>How long a connection on trial may be silent. A node sends its first request as soon as it has connected.</summary>
     private static readonly TimeSpan TrialMax = TimeSpan.FromSeconds(2);
 
-    /// <summary>A load balancer sends its header as soon as it has connected.</summary>
+    /// <summary>The timeout for the PROXY header. A load balancer sends its header as soon as it has connected.</summary>
     private static readonly TimeSpan ProxyHeaderTimeMax = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();
@@ -40,7 +40,7 @@ public sealed partial class ConnectionServer(
     /// <summary>Creates the guard of a connection to the named listener; null for a listener without TLS and SASL.</summary>
     public Func<string, IFrameChannel, IConnectionGuard?>? GuardOf { get; init; }
 
-    /// <summary>It is below its limit of connections, so a further client gets in.</summary>
+    /// <summary>Whether the server is below its connection limit, and can accept another client.</summary>
     public bool HasRoom
     {
         get
@@ -60,7 +60,7 @@ public sealed partial class ConnectionServer(
     }
 
     /// <summary>
-    /// A change applies to new connections; open ones remain open. One thread at a time changes it, and keeps the budgets.
+    /// The current limits. Changes affect only new connections. Set it from one thread at a time, and keep the same memory budgets.
     /// </summary>
     public ConnectionLimits Limits
     {
@@ -91,7 +91,9 @@ public sealed partial class ConnectionServer(
         }
     }
 
-    /// <summary>Counts another socket among those for clients, until the result is disposed once. Null at their limit.</summary>
+    /// <summary>
+    /// Counts an extra socket against the client socket limit; returns null at the limit. Dispose the result exactly once to free the slot.
+    /// </summary>
     public IDisposable? TryLendPlace()
     {
         lock (_lock)
@@ -103,7 +105,9 @@ public sealed partial class ConnectionServer(
         }
     }
 
-    /// <summary>Gives the connection of a gateway to its client. Call it once, within a request of that connection.</summary>
+    /// <summary>
+    /// Attributes a gateway's connection to the client that it forwards. Call it once, within a request of that connection.
+    /// </summary>
     /// <param name="requests">The memory for its further requests.</param>
     public void Forward(Connection connection, ForwardedClient client, MemoryBudget requests)
     {
@@ -167,7 +171,9 @@ public sealed partial class ConnectionServer(
         return pause;
     }
 
-    /// <summary>Reads the client's address first, so that all limits and the login see that one.</summary>
+    /// <summary>
+    /// Reads the PROXY header and then admits the connection, so that limits and authentication use the client's address.
+    /// </summary>
     private async Task AdmitProxiedAsync(string name, IFrameChannel channel, ISessionProtocol? sessions, ConnectionMute pauses)
     {
         try
@@ -349,7 +355,9 @@ internal sealed class FrameWatch(TimeProvider time)
 {
     private const long NoFrame = -1;
 
-    /// <summary>Fewer bytes do not count as progress: a client that sends single bytes holds as much memory as a stuck one.</summary>
+    /// <summary>
+    /// The fewest bytes that count as progress. A client that sends single bytes holds as much memory as a stalled client.
+    /// </summary>
     private const long MovedBytesMin = 4_096;
 
     /// <summary>
@@ -370,6 +378,7 @@ internal sealed class FrameWatch(TimeProvider time)
     /// <summary>The time since the last progress that was in proportion to the memory held; zero between frames.</summary>
     public TimeSpan Slow => _frame == NoFrame ? TimeSpan.Zero : time.GetElapsedTime(_movedFast.At);
 
+    /// <summary>Records the transfer progress of the current frame.</summary>
     /// <param name="number">The number of the request, to recognise the next frame.</param>
     /// <param name="movedBytes">The transferred bytes of this frame, or of all frames.</param>
     public void OnFrame(long number, bool isReceiving, long movedBytes, long heldBytes)

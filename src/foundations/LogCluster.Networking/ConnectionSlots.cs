@@ -3,8 +3,8 @@ using LogCluster.Core;
 namespace LogCluster.Networking;
 
 /// <summary>
-/// Decides which connections a server holds. Clients get places up to the limits. Beyond them a connection gets one of the places that
-/// are reserved for other nodes, but only on trial: its first request must come soon, and from a node. Used under the server's lock.
+/// Allocates a server's connection slots. Above the client limits, a connection provisionally gets a slot reserved for other nodes. Its
+/// first request must then arrive soon, and come from a node. Used under the server's lock.
 /// </summary>
 internal sealed class ConnectionSlots
 {
@@ -12,10 +12,12 @@ internal sealed class ConnectionSlots
     private readonly Dictionary<string, int> _ordinaryByHost = [];
     private readonly HashSet<Connection> _reserved = [];
 
-    /// <summary>The reserved ones without a request yet, oldest first, each with the limit that it exceeds.</summary>
+    /// <summary>
+    /// The connections in reserved slots that have sent no request yet, oldest first, each with the limit that it exceeds.
+    /// </summary>
     private readonly List<(Connection Connection, string Limit)> _onTrial = [];
 
-    /// <summary>Ordinary ones whose address is that of a gateway, which has counted the address of their client.</summary>
+    /// <summary>The connections in ordinary slots that come from a gateway, which has already counted the client's address.</summary>
     private readonly HashSet<Connection> _forwarded = [];
 
     /// <summary>Sockets that serve clients, but are no connections of this server.</summary>
@@ -25,10 +27,13 @@ internal sealed class ConnectionSlots
 
     public bool HasSocket(ConnectionLimits limits) => _ordinary.Count + LentCount < limits.SocketsMax;
 
-    /// <summary>The links of gateways count only as sockets, or admitted clients could be left without a way to their leaders.</summary>
+    /// <summary>
+    /// Returns whether another client can connect. Gateway connections count only as sockets, so that admitted clients can still reach
+    /// their leaders.
+    /// </summary>
     public bool HasRoom(ConnectionLimits limits) => _ordinary.Count - _forwarded.Count < limits.ConnectionsMax && HasSocket(limits);
 
-    /// <summary>Gives the connection an ordinary place and returns null, or returns the limit that prevents it.</summary>
+    /// <summary>Assigns an ordinary connection slot. Returns null on success, or else the limit that was reached.</summary>
     public string? TryAdd(Connection connection, ConnectionLimits limits)
     {
         var host = connection.Remote.Host;
@@ -68,7 +73,7 @@ internal sealed class ConnectionSlots
 
     public void EndTrial(Connection connection) => _onTrial.RemoveAll(trial => trial.Connection == connection);
 
-    /// <summary>Does nothing for a connection without a place.</summary>
+    /// <summary>Frees the connection's slot, if it has one.</summary>
     public void Remove(Connection connection)
     {
         if (_reserved.Remove(connection))
@@ -79,7 +84,7 @@ internal sealed class ConnectionSlots
             UncountAddress(connection);
     }
 
-    /// <summary>The connection leaves its place, and counts only as a socket. False if there is none left.</summary>
+    /// <summary>Frees the slot of a forwarded connection, which then counts only as a socket. Returns false at the socket limit.</summary>
     public bool TryForward(Connection connection, ConnectionLimits limits)
     {
         if (!_ordinary.Contains(connection) && !(_reserved.Contains(connection) && HasSocket(limits)))

@@ -10,10 +10,15 @@ namespace LogCluster.Networking;
 /// <param name="lookUp">Returns the numeric addresses of a name, at least one. Throws <see cref="SocketException"/>.</param>
 public sealed class HostNames(Func<string, Task<IReadOnlyList<string>>> lookUp, TimeProvider time)
 {
-    /// <summary>Far more than a cluster has. Only peers that keep changing their names reach it.</summary>
+    /// <summary>
+    /// The maximum number of cached names. It far exceeds any cluster size, so only peers that keep changing names reach it.
+    /// </summary>
     private const int NamesMax = 4_096;
 
-    /// <summary>A sound name server responds within this time. It is well below the grace periods of decision 0009.</summary>
+    /// <summary>
+    /// How long to wait for DNS before using cached addresses. A healthy name server responds within this time. It is well below the grace
+    /// periods of decision 0009.
+    /// </summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromMilliseconds(50);
 
     /// <summary>How long a result serves without another lookup, so that retries do not flood the name server.</summary>

@@ -9,25 +9,29 @@ namespace LogCluster.Networking;
 /// </summary>
 public interface IConnectionGuard
 {
-    /// <summary>Anonymous until a certificate or authentication names the peer.</summary>
+    /// <summary>The peer's identity, which is anonymous until a certificate or authentication establishes it.</summary>
     Caller Caller { get; }
 
     /// <summary>
-    /// Says why the connection must be closed: its login takes too long, or its user is gone. Null if it may stay. Once a review has missed
-    /// the user, no request passes any more. From any thread.
+    /// Returns why the connection must close, such as an authentication timeout or a deleted user; otherwise null. Once the user is found
+    /// to be deleted, all requests are rejected. Thread-safe.
     /// </summary>
     string? Review();
 
-    /// <summary>Runs before the first frame. Throws <see cref="IOException"/> to end the connection.</summary>
+    /// <summary>
+    /// Prepares the connection before its first frame, including any TLS handshake. Throws <see cref="IOException"/> to end the connection.
+    /// </summary>
     Task OpenAsync();
 
     /// <summary>Looks at a frame before the protocol gets it. Null lets the frame pass. The guard never disposes the frame.</summary>
     ValueTask<GuardReply?> InspectAsync(PooledBuffer frame);
 
-    /// <summary>False until the peer has authenticated, and again once a review has ended its login.</summary>
+    /// <summary>Whether the peer is authenticated, and <c>Review</c> has not revoked its session.</summary>
     bool IsAdmitted { get; }
 
-    /// <summary>The login of an <see cref="ISessionProtocol"/>. The same user may repeat it, to prolong its session.</summary>
+    /// <summary>
+    /// Authenticates the client of an <see cref="ISessionProtocol"/>. The same user may repeat it, to prolong its session.
+    /// </summary>
     /// <param name="secret">A password, or a token of OAuth.</param>
     Task<LoginOutcome> LogInAsync(string user, string secret);
 }

@@ -15,7 +15,7 @@ public interface IDialer
     /// <summary>Opens a connection. Throws <see cref="IOException"/>, also when cancelled: see <see cref="ConnectFailures"/>.</summary>
     ValueTask<IFrameChannel> ConnectAsync(PeerAddress peer, CancellationToken cancellation);
 
-    /// <summary>Lets the other work of the event loop go first. Call it there, before a costly step.</summary>
+    /// <summary>Yields to other work on the event loop. Call it on the loop, before an expensive step.</summary>
     Task GiveWayAsync() => Task.CompletedTask;
 
     /// <summary>
@@ -32,11 +32,13 @@ public interface IDialer
 /// <summary>The client's side of a login. Thread-safe.</summary>
 public interface ILogin
 {
-    /// <summary>Returns how long the session lasts; null for no limit (KIP-368). Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Authenticates the connection, and returns the session lifetime; null for no limit (KIP-368). Throws <see cref="IOException"/>.
+    /// </summary>
     Task<TimeSpan?> RunAsync(ILoginCalls connection);
 }
 
-/// <summary>A connection while a login has it to itself.</summary>
+/// <summary>Exclusive access to a connection during authentication.</summary>
 public interface ILoginCalls
 {
     PeerAddress Remote { get; }

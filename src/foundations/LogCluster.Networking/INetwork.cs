@@ -87,7 +87,7 @@ public interface IFrameChannel : IDisposable
     void Restrict(FrameRestriction? restriction) { }
 
     /// <summary>
-    /// While this is on, frames take their memory even beyond the budget, also one that waits for it now. From any thread.
+    /// Allows or forbids received frames to exceed the memory budget, including a frame that is already waiting. Thread-safe.
     /// </summary>
     void Overdraw(bool isAllowed) { }
 

@@ -13,7 +13,7 @@ public interface ISessionProtocol
     /// <summary>Whether a peer may send this frame before <see cref="Connection.LogInAsync"/> has admitted it.</summary>
     bool PrecedesLogin(PooledBuffer frame);
 
-    /// <summary>Called after the handshake of TLS, and before the first frame.</summary>
+    /// <summary>Creates the session of a connection, after the TLS handshake and before the first frame.</summary>
     IFrameSession Open(Connection connection);
 }
 
@@ -26,6 +26,6 @@ public interface IFrameSession
     /// </summary>
     ValueTask ReceiveAsync(ReadOnlyMemory<byte> frame);
 
-    /// <summary>No more frames come. Called once.</summary>
+    /// <summary>Notifies the session that no more frames will arrive. Called once.</summary>
     void OnEnded();
 }

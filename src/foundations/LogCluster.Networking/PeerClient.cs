@@ -11,13 +11,17 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
 {
     private const long Never = long.MinValue;
 
-    /// <summary>A node that is alive accepts a connection within milliseconds.</summary>
+    /// <summary>The maximum connection timeout. A node that is alive accepts a connection within milliseconds.</summary>
     private static readonly TimeSpan ConnectTimeoutMax = TimeSpan.FromSeconds(3);
 
-    /// <summary>A connection that was idle for this long has to respond within the same time, before a patient request uses it.</summary>
+    /// <summary>
+    /// The idle time after which a connection is probed before a request with a long timeout. It is also the probe's timeout.
+    /// </summary>
     private static readonly TimeSpan CheckTime = TimeSpan.FromSeconds(1);
 
-    /// <summary>A new leader or controller knows its role long before this time.</summary>
+    /// <summary>
+    /// How long a peer may deny its role before the client reconnects. A new leader or controller knows its role long before this time.
+    /// </summary>
     private static readonly TimeSpan DenialMax = TimeSpan.FromSeconds(5);
 
     private readonly AsyncLock _connecting = new();
@@ -93,8 +97,8 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
     }
 
     /// <summary>
-    /// A load balancer may have dropped an idle connection without a word, or the peer may have moved. The request itself would notice that
-    /// only at its timeout, and could not be repeated safely.
+    /// Probes an idle connection, and closes it if the peer does not respond. A load balancer may have dropped an idle connection without a
+    /// word, or the peer may have moved. The request itself would notice that only at its timeout, and could not be repeated safely.
     /// </summary>
     private static async Task CloseIfSilentAsync(BrokerClient idle)
     {
@@ -126,7 +130,7 @@ public sealed class PeerClient(IDialer dialer, string clientId, TimeProvider tim
             Disconnect();
     }
 
-    /// <summary>The same for any address.</summary>
+    /// <summary>Closes the connection, whatever its address. Pending requests fail.</summary>
     public void Disconnect()
     {
         if (_isDisposed)

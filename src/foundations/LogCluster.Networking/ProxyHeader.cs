@@ -11,7 +11,7 @@ namespace LogCluster.Networking;
 /// </summary>
 public static class ProxyHeader
 {
-    /// <summary>Leaves room for the extensions that clouds add to version 2.</summary>
+    /// <summary>The maximum header size, which leaves room for the version 2 extensions of cloud providers.</summary>
     public const int BytesMax = 4_096;
 
     /// <summary>The number of bytes that <see cref="Begins"/> requires.</summary>
@@ -75,7 +75,7 @@ public static class ProxyHeader
             _ => throw Malformed(),
         };
 
-    /// <summary>The addresses of source and destination come first, and then their ports.</summary>
+    /// <summary>Reads the source endpoint from an address block: source and destination addresses, followed by their ports.</summary>
     private static IPEndPoint OfAddresses(ReadOnlySpan<byte> bytes, int addressBytes) =>
         bytes.Length >= 2 * (addressBytes + sizeof(ushort))
             ? new(new IPAddress(bytes[..addressBytes]), BinaryPrimitives.ReadUInt16BigEndian(bytes[(2 * addressBytes)..]))

@@ -34,7 +34,7 @@ public static class ConsumerProtocol
         return reader.Failed ? null : assignment;
     }
 
-    /// <summary>Writes version 0, which every client reads: later versions have the same fields.</summary>
+    /// <summary>Encodes a consumer assignment as version 0, which every client reads. Later versions have the same fields.</summary>
     public static byte[] WriteAssignment(IEnumerable<TopicPartition> partitions, ReadOnlyMemory<byte> userData = default)
     {
         var assignment = new ConsumerProtocolAssignment { UserData = userData };

@@ -16,6 +16,7 @@ public static class GroupStatusNotes
             Partitions = [.. status.Partitions.Select(NoteOf)],
         };
 
+    /// <summary>Converts a group status from its wire form.</summary>
     /// <param name="group">The name and the members, which the note does not repeat.</param>
     public static GroupStatus ToStatus(this GroupNotes.Judgement note, GroupSample group)
     {

@@ -51,6 +51,6 @@ public interface IRequest<TSelf, TResponse> : IRequest, IMessage<TSelf>
 /// <summary>A response that tells the client how long a quota throttles it.</summary>
 public interface IThrottledResponse : IMessage
 {
-    /// <summary>Ignored in versions without the field.</summary>
+    /// <summary>The throttle time in milliseconds. Ignored in versions without the field.</summary>
     int ThrottleTimeMs { get; set; }
 }

@@ -93,7 +93,7 @@ public sealed class OffsetBitmap
     {
         public byte[] Bits { get; } = new byte[BitsLength];
 
-        /// <summary>Null after a change.</summary>
+        /// <summary>The cached compressed form of the chunk; null after a change.</summary>
         public byte[]? Compressed { get; set; }
     }
 }

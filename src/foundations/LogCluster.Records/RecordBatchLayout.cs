@@ -43,7 +43,7 @@ public static class RecordBatchLayout
 /// <summary>Changes header fields of a batch in place. After a change that the checksum covers, call <see cref="WriteCrc"/>.</summary>
 public static class RecordBatchHeaderWriter
 {
-    /// <summary>The checksum covers neither base offset nor leader epoch, so a leader can set them without a new one.</summary>
+    /// <summary>Sets the base offset. The checksum stays valid, because it covers neither the base offset nor the leader epoch.</summary>
     public static void WriteBaseOffset(Span<byte> batch, long baseOffset) =>
         BinaryPrimitives.WriteInt64BigEndian(batch[RecordBatchLayout.BaseOffsetAt..], baseOffset);
 

@@ -2,7 +2,7 @@ using LogCluster.Core.Security;
 
 namespace LogCluster.Rules;
 
-/// <summary>Decides as Kafka's StandardAuthorizer does (KIP-801). Pure and immutable.</summary>
+/// <summary>Authorizes operations by the rules of Kafka's StandardAuthorizer (KIP-801). Pure and immutable.</summary>
 /// <param name="SuperUsers">No ACL applies to them.</param>
 /// <param name="AllowsWithoutAcl"><c>allow.everyone.if.no.acl.found</c></param>
 public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool AllowsWithoutAcl)
@@ -13,7 +13,7 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     /// <summary>Added to a prefix, it gives a name that no longer pattern covers.</summary>
     private const string Unnamed = "\0";
 
-    /// <summary><c>amqp.administrator.manages.cluster</c></summary>
+    /// <summary>Whether the AMQP administrator tag also grants cluster permissions (<c>amqp.administrator.manages.cluster</c>).</summary>
     public bool AdministratorTagManagesCluster { get; init; }
 
     /// <summary>Whether this policy decides for a user whose administrator tag grants everything that no ACL denies.</summary>
@@ -28,6 +28,7 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
         return users.Contains(null) ? null : users.OfType<Principal>().ToHashSet();
     }
 
+    /// <summary>Decides whether a caller may perform an operation on a resource, and gives the reason.</summary>
     /// <param name="acls">Null until they are loaded.</param>
     public AccessDecision Decide(AclSet? acls, Caller caller, AclOperation operation, Resource resource)
     {
@@ -49,8 +50,8 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
         SamplesOf(acls?.Of(caller, type)).Any(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
     /// <summary>
-    /// The names on which the caller's permissions can differ, with one for all others that begin with this prefix. The caller has a
-    /// permission below the prefix exactly if it has it on one of those that begin with it.
+    /// Returns representative resource names for testing a caller's permissions under a prefix. The caller has a permission somewhere under
+    /// the prefix exactly if it has the permission on a returned name with that prefix.
     /// </summary>
     public static IEnumerable<string> SamplesFor(AclSet? acls, Caller caller, ResourceType type, string prefix) =>
         SamplesOf(acls?.Of(caller, type)).Prepend(prefix + Unnamed);
@@ -59,7 +60,10 @@ public sealed record AccessPolicy(IReadOnlySet<Principal> SuperUsers, bool Allow
     public bool AllowsAll(AclSet? acls, Caller caller, AclOperation operation, ResourceType type) =>
         SamplesOf(acls?.Of(type)).All(name => Decide(acls, caller, operation, new(type, name)).IsAllowed);
 
-    /// <summary>A name for each set of names that these rules treat alike. A permission of AMQP is no permission on a topic.</summary>
+    /// <summary>
+    /// Returns one representative name for each set of names that these ACLs treat alike. AMQP permissions do not count as topic
+    /// permissions.
+    /// </summary>
     private static IEnumerable<string> SamplesOf(IEnumerable<Acl>? rules) =>
         (rules ?? [])
             .Where(rule => !AmqpAclNames.Includes(rule))

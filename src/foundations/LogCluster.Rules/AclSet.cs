@@ -86,13 +86,18 @@ public sealed class AclSet
             .OfType<Patterns>();
     }
 
-    /// <summary>Java writes <c>::1</c> as <c>0:0:0:0:0:0:0:1</c>, and so do the ACLs of a cluster that came from Kafka.</summary>
+    /// <summary>
+    /// Normalizes the spelling of an IP address. Java writes <c>::1</c> as <c>0:0:0:0:0:0:0:1</c>, and so do the ACLs of a cluster that
+    /// came from Kafka.
+    /// </summary>
     private static string Canonical(string host) =>
         host.Contains(':') && IPAddress.TryParse(host, out var address) ? address.ToString() : host;
 
     private readonly record struct Subject(Principal Principal, string Host, ResourceType Type)
     {
-        /// <summary>A rule names the principal or everybody, and the host or all hosts.</summary>
+        /// <summary>
+        /// The number of ways in which an ACL can match a caller: exact or wildcard principal, with exact or wildcard host.
+        /// </summary>
         public const int Forms = 4;
 
         public static Subject Of(Caller caller, ResourceType type, int form) =>
@@ -115,6 +120,7 @@ public sealed class AclSet
                 _prefixLengths.Add(acl.Name.Length);
         }
 
+        /// <summary>Returns the ACL that decides an operation on the named resource; null if none applies.</summary>
         /// <param name="found">The strongest rule so far.</param>
         public Acl? Find(string name, AclOperation operation, Acl? found)
         {

@@ -8,7 +8,7 @@ namespace LogCluster.Rules;
 /// </summary>
 public static class AmqpAclNames
 {
-    /// <summary>The names of all queues and exchanges begin with it.</summary>
+    /// <summary>The prefix of all queue and exchange names in ACLs.</summary>
     public const string Start = "amqp:";
 
     public const string TagStart = "amqp-tag:";
@@ -32,7 +32,7 @@ public static class AmqpAclNames
         && acl.Name.StartsWith("amqp", StringComparison.Ordinal)
         && acl.Name.Contains(':', StringComparison.Ordinal);
 
-    /// <summary>A queue or an exchange. With an empty name it is the prefix of the virtual host, which no other one shares.</summary>
+    /// <summary>Returns the ACL name of a queue or exchange. An empty name yields the virtual host's unique prefix.</summary>
     public static string Of(string virtualHost, string name = "") => $"{Start}{Escape(virtualHost)}:{name}";
 
     /// <summary>Returns whether an ACL marks a permission or a tag in the unsupported format of an unfinalized 0.11.0.</summary>

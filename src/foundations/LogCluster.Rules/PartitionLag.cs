@@ -23,7 +23,9 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
             }
             : this;
 
-    /// <summary>The group will skip the next records, or fall back to its <c>auto.offset.reset</c>.</summary>
+    /// <summary>
+    /// Whether the committed offset exceeds the end offset. The group will then skip records, or fall back to <c>auto.offset.reset</c>.
+    /// </summary>
     public bool IsBeyondEnd => Committed > EndOffset;
 
     private long DoneCount { get; init; }
@@ -33,8 +35,9 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
         committed.Concat(assigned).Select(partition => partition.Topic).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal);
 
     /// <summary>
-    /// Deleted records do not count, and a commit above the end gives 0. Without a commit every record counts, because only the members
-    /// know their <c>auto.offset.reset</c>. The offsets of the log are null if its leader does not respond.
+    /// Calculates a group's lag in one partition. Deleted records do not count, and a commit above the end gives 0. Without a commit every
+    /// record counts, because only the members know their <c>auto.offset.reset</c>. The offsets of the log are null if its leader does not
+    /// respond.
     /// </summary>
     public static PartitionLag Of(TopicPartition partition, long? committed, long? logStartOffset, long? highWatermark)
     {
@@ -48,7 +51,7 @@ public sealed record PartitionLag(TopicPartition Partition, long? Committed, lon
     public static long? TotalOf(IEnumerable<PartitionLag> lags) =>
         lags.Aggregate((long?)0, (sum, lag) => sum + (lag is { Committed: null, Records: not null } ? 0 : lag.Records));
 
-    /// <summary>Adds the seconds, which are never negative, although clocks differ.</summary>
+    /// <summary>Returns a copy with the lag in seconds, which is never negative despite clock skew.</summary>
     /// <param name="firstUnreadMs">The timestamp of the record at <see cref="FirstUnreadOffset"/>; null or -1 if there is none.</param>
     public PartitionLag WithAge(long? firstUnreadMs, long wallClockMs) =>
         firstUnreadMs is >= 0 ? this with { LagSeconds = Math.Max(0, wallClockMs - firstUnreadMs.Value) / 1000.0 } : this;

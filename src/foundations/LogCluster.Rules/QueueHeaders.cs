@@ -9,7 +9,7 @@ public static class QueueHeaders
     /// <summary>Names the dead letter of a record that was sent back, as TOPIC:PARTITION:OFFSET.</summary>
     public const string RedriveOf = "x-redrive-of";
 
-    /// <summary>An exchange adds it to each record that it delivers; see <see cref="ExchangeHop"/>.</summary>
+    /// <summary>The header that an exchange adds to each delivered record; see <see cref="ExchangeHop"/>.</summary>
     public const string Origin = "x-exchange-origin";
 
     /// <summary>
@@ -37,7 +37,7 @@ public static class QueueHeaders
     /// <summary>The due time of one occurrence of a schedule, in milliseconds since 1970.</summary>
     public const string CronTime = "x-cron-time";
 
-    /// <summary>The leader of an exchange adds it to a cron message: the caller that has sent it.</summary>
+    /// <summary>The header in which the exchange leader records the sender of a cron message.</summary>
     public const string CronAuthor = "x-cron-author";
 
     public const string MessageId = "x-message-id";

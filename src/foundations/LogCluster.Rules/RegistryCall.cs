@@ -13,7 +13,7 @@ public sealed record RegistryCall(string Method, string Target, ReadOnlyMemory<b
     public const string ListenerKey = "schema.registry.listener";
     public const string MediaType = "application/vnd.schemaregistry.v1+json";
 
-    /// <summary>Twice the largest schema, which leaves room for its escapes.</summary>
+    /// <summary>The maximum body size: twice the largest schema, to leave room for JSON escapes.</summary>
     public const int BodyBytesMax = 2 << 20;
 
     public const int TargetLengthMax = 16 << 10;
@@ -43,7 +43,7 @@ public readonly record struct RegistryReply(int Status, ReadOnlyMemory<byte> Bod
         );
 }
 
-/// <summary>The error codes of that API.</summary>
+/// <summary>The error codes of the Confluent Schema Registry API.</summary>
 public enum RegistryError
 {
     BadRequest = 400,

@@ -3,9 +3,9 @@ using LogCluster.Core;
 namespace LogCluster.Rules;
 
 /// <summary>
-/// Whether a node may stop now: the rule that the node and logctl share. A reason against it goes away with time, when replicas catch up or
-/// nodes return. Waiting does not help a partition that needs all of its replicas, or the only one: if that were a reason, no node of such
-/// a cluster could ever restart. It is an interruption instead. Immutable.
+/// Whether a node can stop safely now, by the rule that the node and logctl share. Reasons are temporary, and clear when replicas catch up
+/// or nodes return. A partition that requires all its replicas, or has only one, counts as an interruption instead. Otherwise, no node of
+/// such a cluster could ever restart. Immutable.
 /// </summary>
 /// <param name="Reasons">Why the node should continue running, a sentence each; empty if it may stop.</param>
 /// <param name="Interruptions">The parts of the cluster that stop working while the node is down, a sentence each.</param>
@@ -19,6 +19,7 @@ public sealed record StopSafety(IReadOnlyList<string> Reasons, IReadOnlyList<str
     /// </summary>
     public bool IsClusterStopping { get; init; }
 
+    /// <summary>Evaluates how stopping a node would affect its partitions and the metadata quorum.</summary>
     /// <param name="partitions">The partitions with a replica on the node.</param>
     /// <param name="voters">All voters of the metadata quorum.</param>
     public static StopSafety Of(NodeId node, IEnumerable<PartitionAtStop> partitions, IReadOnlyCollection<VoterAtStop> voters)

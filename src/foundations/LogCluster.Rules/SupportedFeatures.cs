@@ -31,7 +31,7 @@ public static class SupportedFeatures
     /// </summary>
     public static (string Name, short Min, short Max) Own { get; } = ("logcluster.version", 0, (short)ReleaseLevel.V011);
 
-    /// <summary><see cref="All"/>, and then <see cref="Own"/>.</summary>
+    /// <summary>The Kafka features in <see cref="All"/>, followed by the LogCluster feature <see cref="Own"/>.</summary>
     public static IReadOnlyList<(string Name, short Min, short Max)> WithOwn { get; } = [.. All, Own];
 
     /// <summary>The command that raises <see cref="Own"/>, and leaves the Kafka feature levels unchanged.</summary>

@@ -3,7 +3,7 @@ using LogCluster.Core;
 
 namespace LogCluster.Rules;
 
-/// <summary>Client libraries do not agree on the partition of a key.</summary>
+/// <summary>Calculates a key's partition with the default partitioners of common client libraries, which disagree.</summary>
 public static class UsualPartitions
 {
     /// <summary>
@@ -15,7 +15,7 @@ public static class UsualPartitions
         return java == librdkafka ? [java] : [java, librdkafka];
     }
 
-    /// <summary>Where one of them puts a key.</summary>
+    /// <summary>Returns the partition that the given partitioner chooses for a key.</summary>
     public static int Of(ReadOnlySpan<byte> key, int partitionCount, UsualPartitioner partitioner) =>
         partitioner == UsualPartitioner.Murmur2 ? Partitioner.ForKey(key, partitionCount) : (int)(Crc32.HashToUInt32(key) % partitionCount);
 }

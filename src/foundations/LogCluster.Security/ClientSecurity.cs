@@ -10,7 +10,7 @@ public sealed record ClientSecurity(TlsContext? Tls, SaslLogin? Sasl)
 {
     public static ClientSecurity None { get; } = new(Tls: null, Sasl: null);
 
-    /// <summary>Learns why a handshake failed.</summary>
+    /// <summary>Called with the reason when a handshake fails.</summary>
     public Action<string>? Refused { get; init; }
 
     /// <summary>

@@ -35,7 +35,10 @@ public sealed record ListenerSecurity(TlsServer? Tls, SaslServer? Sasl, TimeProv
         private volatile Identity? _admitted;
         private volatile string? _endReason;
 
-        /// <summary>The node pushes to such a peer, so an expired session must end without a further request.</summary>
+        /// <summary>
+        /// Whether the peer uses a session protocol, such as AMQP. The node pushes to such a peer, so an expired session must end without a
+        /// further request.
+        /// </summary>
         private volatile bool _hasSessionProtocol;
 
         public bool IsAdmitted => _admitted is not null && _endReason is null;

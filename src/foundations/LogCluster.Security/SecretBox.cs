@@ -16,6 +16,7 @@ public static class SecretBox
     private const int NonceBytes = 12;
     private const int Iterations = 210_000;
 
+    /// <summary>Encrypts bytes, and returns the salt, tag and ciphertext together.</summary>
     /// <param name="salt">It must be unique, but need not be secret.</param>
     public static byte[] Seal(ReadOnlySpan<byte> plain, string key, Uuid salt)
     {
@@ -26,7 +27,7 @@ public static class SecretBox
         return box;
     }
 
-    /// <summary>Null if the key is wrong, or the box was changed.</summary>
+    /// <summary>Decrypts a box. Returns null if the key is wrong or the box was modified.</summary>
     public static byte[]? Open(ReadOnlySpan<byte> box, string key)
     {
         if (box.Length < SaltBytes + TagBytes)

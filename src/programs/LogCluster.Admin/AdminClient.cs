@@ -12,13 +12,14 @@ using LogCluster.Admin.Transactions;
 namespace LogCluster.Admin;
 
 /// <summary>
-/// Administers a cluster that speaks Kafka's protocol, with a client for each subject. It connects at the first call. Calls may overlap,
-/// and fail with <see cref="AdminException"/> or <see cref="IOException"/>. They share their gaps, so each task has its own and disposes
-/// it.
+/// Administers a Kafka-compatible cluster through one client per area, and connects on first use. Calls may overlap, and throw
+/// <see cref="AdminException"/> or <see cref="IOException"/>. All calls share one collection of gaps, so create and dispose a separate
+/// instance for each task.
 /// </summary>
 public sealed class AdminClient : IDisposable
 {
-    /// <param name="onWait">Learns what a call has been waiting for since a second, such as "a majority of the controllers".</param>
+    /// <summary>Creates a client without connecting to the cluster.</summary>
+    /// <param name="onWait">Called after a second of waiting with what is awaited, such as "a majority of the controllers".</param>
     public AdminClient(ClusterAccess access, Action<string>? onWait = null)
     {
         Cluster = new(access, onWait);

@@ -22,10 +22,10 @@ internal sealed record CommandLine(string Command, string? ConfigFile, IReadOnly
     public IReadOnlyList<string> ConfigArguments =>
         [.. Assignments.Select(assignment => $"--set={assignment}").Concat(ConfigFile is null ? [] : [$"--config={ConfigFile}"])];
 
-    /// <summary><c>--execute</c></summary>
+    /// <summary>Whether <c>--execute</c> was given.</summary>
     public bool IsExecuted { get; init; }
 
-    /// <summary><c>--follow</c></summary>
+    /// <summary>Whether <c>--follow</c> was given.</summary>
     public bool Follows { get; init; }
 
     public const string RecoverQuorum = "recover-quorum";

@@ -13,8 +13,8 @@ internal sealed partial record MachineDefaults(int Cores, long HeapBytes)
     public static MachineDefaults Here => new(Environment.ProcessorCount, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
 
     /// <summary>
-    /// The fetchers for each leader. One appends on one thread at a time, and holds a response in memory. So there is one for each four
-    /// cores and each GiB, and at most eight.
+    /// The number of replica fetchers per leader, from one to eight. Each requires four cores and 1 GiB of heap, because it appends on one
+    /// thread and holds a response in memory.
     /// </summary>
     public int Fetchers => (int)Math.Clamp(Math.Min(Cores / 4, HeapBytes >> 30), 1, 8);
 
@@ -28,9 +28,8 @@ internal sealed partial record MachineDefaults(int Cores, long HeapBytes)
         Fetchers > 1 ? config.WithDefault("num.replica.fetchers", $"{Fetchers}", $"default of a node with {Cores} cores") : config;
 
     /// <summary>
-    /// The collector reads its settings only at the start of a process. So this replaces the program by itself, with one more environment
-    /// variable and the same process id. It returns if there is nothing to set, the operator has set the environment variable, or the
-    /// system refuses.
+    /// Re-executes the process, with the same id, to apply a garbage collector setting that is read only at startup. Returns if there is
+    /// nothing to set, the operator has set the environment variable, or the system refuses.
     /// </summary>
     public void RestartForCollector()
     {

@@ -21,8 +21,8 @@ internal static class NodeHost
     private static readonly TimeSpan InterruptedStartMax = TimeSpan.FromSeconds(8);
 
     /// <summary>
-    /// Returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A second signal ends the process at once;
-    /// the next start recovers the logs.
+    /// Runs the node until it stops, and returns the exit code. Disposes <paramref name="log"/>, which writes its last lines. A second
+    /// signal ends the process at once; the next start recovers the logs.
     /// </summary>
     /// <param name="advice">Text for the user when the node is ready; null for none.</param>
     public static async Task<int> RunAsync(NodeConfig config, ConsoleLog log, string? advice)
@@ -80,6 +80,7 @@ internal static class NodeHost
         }
     }
 
+    /// <summary>Starts the node and waits for a stop signal or a failure. Returns the exit code.</summary>
     /// <param name="isQuiet">Standard output is for a program, which finds the same in the log.</param>
     /// <param name="managed">Completes when the HTTP APIs listen, so a container is not healthy before.</param>
     private static async Task<int> RunAsync(

@@ -14,13 +14,15 @@ internal static class PoolThreads
     /// <summary>The pool begins with a thread for each processor up to this number, and <see cref="Step"/> more for flushes.</summary>
     private const int ProcessorsMax = 16;
 
-    /// <summary>The pool grows by so many threads at a time.</summary>
+    /// <summary>The number of threads by which the pool grows at a time.</summary>
     private const int Step = 4;
 
-    /// <summary>The recovery of logs blocks one thread, and a signal needs another.</summary>
+    /// <summary>The minimum pool size. The recovery of logs blocks one thread, and a signal needs another.</summary>
     private const int CountMin = 2;
 
-    /// <summary>The host must allow so many more: the event loops, or other processes, may start threads right after the trial.</summary>
+    /// <summary>
+    /// The spare threads that the host must allow, because event loops or other processes may start threads right after the probe.
+    /// </summary>
     private const int Headroom = 8;
 
     private static readonly TimeSpan WatchInterval = TimeSpan.FromMilliseconds(500);
@@ -63,7 +65,9 @@ internal static class PoolThreads
         return Math.Max(0, trial.Count - Headroom);
     }
 
-    /// <summary>Below its minimum the pool starts a thread for work that waits. So this keeps each thread busy until all exist.</summary>
+    /// <summary>
+    /// Grows the pool by keeping each thread busy until all exist. Below its minimum, the pool starts a thread for any waiting work.
+    /// </summary>
     private static void GrowTo(int count, int working)
     {
         ThreadPool.SetMinThreads(working, 1);

@@ -9,7 +9,9 @@ namespace LogCluster.Server;
 /// </summary>
 internal sealed partial class StopSignals : IDisposable
 {
-    /// <summary>A terminal and a supervisor may deliver the same request twice. Later signals count as a second request.</summary>
+    /// <summary>
+    /// The time within which a repeated signal is ignored, because a terminal and a supervisor may both deliver the same request.
+    /// </summary>
     private static readonly TimeSpan RepeatInterval = TimeSpan.FromSeconds(1);
 
     private static readonly PosixSignal[] Handled = [PosixSignal.SIGTERM, PosixSignal.SIGINT, PosixSignal.SIGHUP];
@@ -39,8 +41,9 @@ internal sealed partial class StopSignals : IDisposable
     }
 
     /// <summary>
-    /// The runtime starts a thread for each SIGTERM, and aborts the process if the host refuses it. So this takes the signals from the
-    /// runtime's native library, on the thread that waits for them. No public API does that.
+    /// Installs a signal handler that requires no new thread. The runtime starts a thread for each SIGTERM, and aborts the process if the
+    /// host refuses it. So this takes the signals from the runtime's native library, on the thread that waits for them. No public API does
+    /// that.
     /// </summary>
     private static unsafe void HandleWithoutNewThread(StopSignals signals)
     {
@@ -55,7 +58,7 @@ internal sealed partial class StopSignals : IDisposable
         }
     }
 
-    /// <summary>Returns 1 to cancel the default action.</summary>
+    /// <summary>Handles a signal from the runtime's native library. Returns 1 to cancel the default action.</summary>
     [UnmanagedCallersOnly]
     private static int OnNativeSignal(int number, int signal)
     {

@@ -15,7 +15,9 @@ internal sealed class ClusterSetup
 {
     private const int NodeCountMax = 9;
 
-    /// <summary>No shorter, because librdkafka also takes the interval as the timeout of its next heartbeat.</summary>
+    /// <summary>
+    /// The group heartbeat interval. It cannot be shorter, because librdkafka also uses it as the timeout of its next heartbeat.
+    /// </summary>
     private const int HeartbeatIntervalMs = 1_000;
 
     private readonly TestClusterOptions _options;
@@ -124,7 +126,7 @@ internal sealed class ClusterSetup
         ) ?? throw new ArgumentException(fault);
     }
 
-    /// <summary>docs/develop/testing.md lists these.</summary>
+    /// <summary>Returns the default settings of test nodes, which docs/develop/testing.md lists.</summary>
     private IEnumerable<(string Key, int Value)> Defaults()
     {
         var (replicas, inSync) = (Math.Min(_options.NodeCount, 3), _options.NodeCount < 3 ? 1 : 2);

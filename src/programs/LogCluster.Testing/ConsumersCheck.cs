@@ -7,7 +7,10 @@ namespace LogCluster.Testing;
 /// <summary>Checks, for one wait, whether a group will get the next record of each partition of a topic. Not thread-safe.</summary>
 internal sealed class ConsumersCheck(IReadOnlyList<TestNode> nodes, string name, string topicName, int memberCount)
 {
-    /// <summary>Fetches before this assignment do not count: after a rebalance, a consumer without a commit chooses again.</summary>
+    /// <summary>
+    /// The current assignment and when it was first seen. Earlier fetches are ignored, because a consumer without a commit repositions
+    /// after a rebalance.
+    /// </summary>
     private (string Assignment, long Timestamp) _stableSince = ("", 0);
 
     /// <summary>Returns what is still missing, as a sentence; null if nothing is.</summary>

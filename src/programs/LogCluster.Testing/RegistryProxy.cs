@@ -31,7 +31,7 @@ internal sealed class RegistryProxy : IHttpLogin, IAsyncDisposable
 
     public bool HasUsers => _options.Users.Count > 0;
 
-    /// <summary>Returns the URL.</summary>
+    /// <summary>Starts the proxy and returns its URL.</summary>
     public async Task<string> StartAsync() => $"http://127.0.0.1:{await _server.StartAsync()}";
 
     public Task<LoginOutcome> AuthenticateAsync(PeerAddress peer, string user, string password, CancellationToken aborted) =>

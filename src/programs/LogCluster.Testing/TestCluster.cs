@@ -64,7 +64,10 @@ public sealed class TestCluster : IAsyncDisposable
         CancellationToken cancellationToken = default
     ) => Task.Run(() => CreateAsync(options ?? new(), log, cancellationToken), cancellationToken);
 
-    /// <summary>Like all work of the cluster it runs on the thread pool, because the test may block its synchronization context.</summary>
+    /// <summary>
+    /// Creates and starts the cluster. Like all work of the cluster it runs on the thread pool, because the test may block its
+    /// synchronization context.
+    /// </summary>
     private static async Task<TestCluster> CreateAsync(TestClusterOptions options, Action<string>? log, CancellationToken cancellation)
     {
         HostCulture.Leave();

@@ -29,7 +29,7 @@ public sealed class TestNode
 
     internal NodeProcess? Process => _process;
 
-    /// <summary>Neither killed, paused nor cut off.</summary>
+    /// <summary>Whether the node is running, and neither paused nor cut off.</summary>
     internal bool IsAvailable => _process is { Scheduler.IsPaused: false } && !Machine.IsCutOff;
 
     /// <summary>Ends the node like <c>kill -9</c>: its connections close, and it hands nothing over. Its data stays.</summary>
@@ -70,7 +70,7 @@ public sealed class TestNode
     /// <returns>A task that completes when no code of the node runs. The other nodes take over after a few seconds.</returns>
     public Task PauseAsync() => _process?.Scheduler.PauseAsync() ?? Task.CompletedTask;
 
-    /// <summary>Ends a pause. Does nothing without one.</summary>
+    /// <summary>Resumes a paused node. Does nothing if the node is not paused.</summary>
     public void Resume() => _process?.Scheduler.Resume();
 
     /// <summary>
@@ -78,7 +78,7 @@ public sealed class TestNode
     /// </summary>
     public void CutOff() => Machine.CutOff();
 
-    /// <summary>Ends <see cref="CutOff"/>. The node then catches up by itself.</summary>
+    /// <summary>Reconnects the node to the other nodes after <see cref="CutOff"/>. The node then catches up by itself.</summary>
     public void Reconnect() => Machine.Reconnect();
 
     internal async Task RemoveAsync()

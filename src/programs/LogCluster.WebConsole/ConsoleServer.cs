@@ -12,6 +12,7 @@ public sealed class ConsoleServer : IAsyncDisposable
     private readonly HttpServer _server;
     private readonly SessionTable _sessions;
 
+    /// <summary>Configures the console's HTTP server and routes, without starting it.</summary>
     /// <param name="mapOtherApi">
     /// Maps an API that shares the port. It gets each call below /api that the pages have not marked as theirs.
     /// </param>

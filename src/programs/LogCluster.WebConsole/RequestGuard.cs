@@ -8,7 +8,7 @@ using LogCluster.WebConsole.Sessions;
 namespace LogCluster.WebConsole;
 
 /// <summary>
-/// Stands before every handler: checks host, origin and session, sets the browser's policies, and puts failures into words.
+/// Middleware that checks each request's host, origin and session, sets browser security headers, and converts failures to error messages.
 /// </summary>
 internal sealed class RequestGuard(SessionTable sessions, ConsoleSettings settings)
 {

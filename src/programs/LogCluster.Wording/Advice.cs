@@ -8,7 +8,7 @@ namespace LogCluster.Wording;
 /// <summary>Puts failures and gaps into words, with the command or option that helps.</summary>
 public static class Advice
 {
-    /// <summary>For a user that has only the tags and permissions of RabbitMQ.</summary>
+    /// <summary>The advice for a user who has only RabbitMQ tags and permissions.</summary>
     public const string OnlyPermissions =
         "RabbitMQ permissions cover only the matching queues and exchanges; see logctl amqp permissions list. "
         + "Topics, groups and the cluster require ACLs, or the administrator tag with amqp.administrator.manages.cluster=true.";

@@ -61,7 +61,7 @@ public static class NearestWord
         return nearest is null ? "" : $" Did you mean {nearest}?";
     }
 
-    /// <summary>A word that continues after what was typed is near, too.</summary>
+    /// <summary>Returns how far a word is from the typed text. A word that begins with the typed text also counts as near.</summary>
     private static int Distance(string typed, string word) =>
         typed.Trim('-').Length >= 3 && word.StartsWith(typed, StringComparison.Ordinal) ? 1 : EditDistance.Between(typed, word);
 }

@@ -50,7 +50,7 @@ public static class QueueText
             ),
         };
 
-    /// <summary>The same in one word.</summary>
+    /// <summary>Returns a queue's status as one word.</summary>
     public static string ConditionOf(QueueInfo queue) =>
         queue switch
         {
@@ -100,7 +100,7 @@ public static class QueueText
 
     internal static string TitleOf(DiagnosedGroup group) => group.Declared is { } queue ? TitleOf(queue) : group.Description.Group;
 
-    /// <summary>Null where the sentence for any group fits a queue, too.</summary>
+    /// <summary>Returns the queue-specific status text; null if the general group text also fits.</summary>
     internal static GroupStatusText? Find(DiagnosedGroup diagnosed)
     {
         var (status, declared) = (diagnosed.Status, diagnosed.Declared);

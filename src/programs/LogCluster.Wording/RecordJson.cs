@@ -75,7 +75,7 @@ public static class RecordJson
             _ => value.GetProperty("base64").GetBytesFromBase64(),
         };
 
-    /// <summary>It stands beside the bytes, so that the line can still be produced as it was.</summary>
+    /// <summary>Writes a decoded key or value in addition to its raw bytes, so that the line can still be produced unchanged.</summary>
     private static void WriteContent(Utf8JsonWriter json, string part, SchemaContent? content)
     {
         if (content is null)

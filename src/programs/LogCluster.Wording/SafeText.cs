@@ -1,10 +1,10 @@
 namespace LogCluster.Wording;
 
-/// <summary>Makes text that a stranger chose harmless in a terminal and a shell.</summary>
+/// <summary>Escapes untrusted text for terminals and shells.</summary>
 public static class SafeText
 {
     /// <summary>
-    /// Writes control characters as <c>\x1b</c>, because a terminal would obey them. So it does with overrides of the direction.
+    /// Escapes control characters and text direction overrides, for example as <c>\x1b</c>, so that a terminal does not interpret them.
     /// </summary>
     /// <param name="keepsLines">Leaves line feeds and tabs.</param>
     public static string Escape(string text, bool keepsLines = false)

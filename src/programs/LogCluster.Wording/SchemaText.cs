@@ -11,10 +11,10 @@ namespace LogCluster.Wording;
 /// <summary>Shows schemas, and the differences between two.</summary>
 public static class SchemaText
 {
-    /// <summary>The search for common lines takes quadratic time.</summary>
+    /// <summary>The maximum number of lines to compare, because the search for common lines takes quadratic time.</summary>
     private const int ComparedLinesMax = 10_000;
 
-    /// <summary>Deep indentation would make a longer text huge.</summary>
+    /// <summary>The longest schema that is indented. Deep indentation would make a longer text huge.</summary>
     private const int IndentedLengthMax = 200_000;
 
     public static string Indented(SchemaSource source)
@@ -44,7 +44,7 @@ public static class SchemaText
         }
     }
 
-    /// <summary>All lines of both, each after a plus, a minus or a space. References count as lines.</summary>
+    /// <summary>Returns a line diff of two schemas, with a plus, minus or space before each line. References count as lines.</summary>
     public static List<string> Difference(SchemaSource before, SchemaSource after)
     {
         var (old, next) = (WithReferences(before), WithReferences(after));

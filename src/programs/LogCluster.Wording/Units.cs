@@ -114,7 +114,7 @@ public static partial class Units
     /// <summary>Prints a number with one decimal below ten, and none above.</summary>
     private static string Short(double value) => value.ToString(Math.Abs(value) < 9.95 ? "0.#" : "0", CultureInfo.InvariantCulture);
 
-    /// <summary>Kafka's keys end with their unit.</summary>
+    /// <summary>Returns the milliseconds per unit of a Kafka setting, from its name's suffix; null if it is not a duration.</summary>
     private static long? UnitMsOf(string key) =>
         key.Split('.')[^1] is ("ms" or "seconds" or "minutes" or "hours") and var unit ? MsOf(unit) : null;
 

@@ -22,7 +22,7 @@ public sealed class BodyPool(long idleBytesMax)
     /// <summary>Bounds the search for an idle array.</summary>
     private const int IdleCountMax = 1_024;
 
-    /// <summary>The idle arrays in order of their return, each with the number of trims before that.</summary>
+    /// <summary>The idle arrays in the order of their return, each with the trim count at that time.</summary>
     private readonly List<(byte[] Array, long TrimCount)> _idle = [];
     private long _trimCount;
     private long _leasedBytes;

@@ -1,6 +1,6 @@
 namespace LogCluster.Core.Buffers;
 
-/// <summary>A cache whose values count in a budget. The value that was used longest ago leaves first. Thread-safe.</summary>
+/// <summary>A least recently used (LRU) cache whose values are charged to a memory budget. Thread-safe.</summary>
 /// <param name="limitBytes">The part of the budget that it may use. It shrinks in proportion to the budget's current limit.</param>
 public sealed class BudgetedCache<TKey, TValue>(MemoryBudget budget, long limitBytes, TimeProvider time)
     where TKey : notnull
@@ -57,7 +57,7 @@ public sealed class BudgetedCache<TKey, TValue>(MemoryBudget budget, long limitB
         }
     }
 
-    /// <summary>Removes the values that were not used for so long.</summary>
+    /// <summary>Removes the values that have not been used for <c>idleTime</c>.</summary>
     public void RemoveIdle(TimeSpan idleTime)
     {
         lock (_lock)

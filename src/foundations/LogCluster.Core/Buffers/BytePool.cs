@@ -24,7 +24,7 @@ public static class BytePool
 
     private const int HugeCountMax = 16;
 
-    /// <summary>Negative as a length, and the start of no valid varint, magic or UTF-8.</summary>
+    /// <summary>The byte that overwrites returned memory. It is negative as a length, and starts no valid varint, magic or UTF-8.</summary>
     private const byte Poison = 0xDD;
 
     private static readonly bool PoisonsMemory = AppContext.TryGetSwitch("LogCluster.PoisonsMemory", out var isOn) && isOn;
@@ -50,13 +50,13 @@ public static class BytePool
         _sharedBytesMax = 1 << BitOperations.Log2((ulong)Math.Clamp(affordableBytes, SharedBytesMin, _sharedBytesMax));
     }
 
-    /// <summary>An array with any content, which may be longer. The caller returns it.</summary>
+    /// <summary>Rents an uninitialized array of at least this size. The caller must return it.</summary>
     public static byte[] Rent(int bytesMin) =>
         bytesMin <= _sharedBytesMax ? ArrayPool<byte>.Shared.Rent(bytesMin)
         : bytesMin <= PooledBytesMax ? _bounded!.RentArray(bytesMin)
         : RentHuge(bytesMin);
 
-    /// <summary>Does nothing for an empty array.</summary>
+    /// <summary>Returns a rented array to the pool. Does nothing for an empty array.</summary>
     public static void Return(byte[] array)
     {
         OnLoanEnded(array);
@@ -68,7 +68,7 @@ public static class BytePool
             ArrayPool<byte>.Shared.Return(array);
     }
 
-    /// <summary>Marks bytes as invalid that a reader has lent until its next move.</summary>
+    /// <summary>Marks bytes as invalid when the reader that exposed them advances.</summary>
     public static void OnLoanEnded(Span<byte> lent)
     {
         if (PoisonsMemory)

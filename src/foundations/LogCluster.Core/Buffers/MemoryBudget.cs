@@ -24,7 +24,7 @@ public sealed class MemoryBudget
 {
     private const int TimesFree = 7;
 
-    /// <summary>After so many new users, the budget forgets those that hold nothing.</summary>
+    /// <summary>The number of new user shares after which the budget removes the idle shares.</summary>
     private const int NewSharesMax = 4_096;
 
     private readonly MemoryBudget _whole;
@@ -60,7 +60,7 @@ public sealed class MemoryBudget
 
     public long UsedBytes => Volatile.Read(ref _usedBytes);
 
-    /// <summary>For a share, the bytes that its user may still take.</summary>
+    /// <summary>The bytes that are still available. For a share, this is what its user may still acquire.</summary>
     public long FreeBytes => Math.Max(0, IsShare ? RoomOf(UsedBytes, CurrentLimitBytes - _whole.UsedBytes) : CurrentLimitBytes - UsedBytes);
 
     /// <summary>
@@ -72,9 +72,7 @@ public sealed class MemoryBudget
     /// <summary>Whether a new caller may have to queue behind others.</summary>
     public bool IsExhausted => Volatile.Read(ref _queuedBytes) > 0 || Volatile.Read(ref _ledger.AwaitedBytes) > 0;
 
-    /// <summary>
-    /// How often a caller of any user had to wait, was refused, or has charged bytes with less than an eighth left for it.
-    /// </summary>
+    /// <summary>The number of times that any caller waited, was rejected, or charged bytes with less than an eighth available.</summary>
     public long ShortageCount => Volatile.Read(ref _ledger.ShortageCount);
 
     /// <summary>The part of a common limit; null for a share, and for an independent budget.</summary>
@@ -82,11 +80,13 @@ public sealed class MemoryBudget
 
     private bool IsShare => _whole != this;
 
-    /// <summary>The rule of shares: how many more bytes a user may take. Negative if it holds too much.</summary>
+    /// <summary>Returns how many more bytes a user may acquire; negative if the user exceeds its share.</summary>
     /// <param name="freeBytes">What all users together leave free.</param>
     public static long RoomOf(long userBytes, long freeBytes) => freeBytes - 1 - ((freeBytes + userBytes - 1) / (TimesFree + 1));
 
-    /// <summary>The share of a user, whose bytes also count in the whole. The caller keeps it, and releases the bytes there.</summary>
+    /// <summary>
+    /// Returns a user's share, whose bytes also count against the whole budget. Release bytes to the share that granted them.
+    /// </summary>
     /// <param name="user">Null for the node's own work, which only the whole budget limits.</param>
     public MemoryBudget ShareOf(Principal? user)
     {
@@ -124,7 +124,9 @@ public sealed class MemoryBudget
         return WaitAsync(waiter, cancellation);
     }
 
-    /// <summary>Acquires the bytes only if they are within the limit now, and take them from no caller that waits.</summary>
+    /// <summary>
+    /// Acquires the bytes without waiting. Returns false if they exceed the limit, or a waiting caller has a prior claim.
+    /// </summary>
     public bool TryAcquire(long bytes)
     {
         if (FitsShare(bytes, heldBytes: null) && (IsExhausted ? TryPassAtOnce(bytes) : TryUse(bytes, heldBytes: null)))
@@ -161,7 +163,7 @@ public sealed class MemoryBudget
             GrantWaiting();
     }
 
-    /// <summary>Returns the used bytes of the whole budget.</summary>
+    /// <summary>Adds to the used bytes, and returns the new usage of the whole budget.</summary>
     private long Add(long bytes)
     {
         if (IsShare)
@@ -297,10 +299,12 @@ public sealed class MemoryBudget
         Interlocked.Add(ref _ledger.WaiterCount, sign);
     }
 
+    /// <summary>Returns whether the bytes fit into the user's share.</summary>
     /// <param name="heldBytes">A user's only owner of memory may exceed the share; null for a caller that must not.</param>
     private bool FitsShare(long bytes, long? heldBytes) =>
         !IsShare || UsedBytes == heldBytes || bytes <= RoomOf(UsedBytes, CurrentLimitBytes - _whole.UsedBytes);
 
+    /// <summary>Counts the bytes as used if the limit allows it, and returns whether it did.</summary>
     /// <param name="heldBytes">The only owner of memory may exceed the limit; null for a caller that must not.</param>
     private bool TryUse(long bytes, long? heldBytes)
     {
@@ -334,18 +338,18 @@ public sealed class MemoryBudget
 
         public ConcurrentDictionary<Principal, MemoryBudget> Shares { get; } = new();
 
-        /// <summary>The whole budget and the shares, as far as they have waiters.</summary>
+        /// <summary>The budgets that have waiters: the whole budget, user shares, or both.</summary>
         public List<MemoryBudget> Queues { get; } = [];
 
         public long NextTicket { get; set; }
 
-        /// <summary>Since idle shares were last forgotten.</summary>
+        /// <summary>The number of shares created since idle shares were last removed.</summary>
         public int NewShareCount { get; set; }
 
         /// <summary>The oldest waiter that only the whole budget holds back; null without one.</summary>
         public Waiter? Blocked { get; private set; }
 
-        /// <summary>The shares that have passed it.</summary>
+        /// <summary>The shares that have overtaken the <c>Blocked</c> waiter.</summary>
         public HashSet<MemoryBudget> Passers { get; } = [];
 
         public void Block(Waiter? waiter)
@@ -370,14 +374,14 @@ public sealed class MemoryBudget
     }
 }
 
-/// <summary>The part of a budget that one owner uses, which measures its memory instead of waiting for it. Not thread-safe.</summary>
+/// <summary>Charges one owner's measured memory usage to a budget, without ever waiting. Not thread-safe.</summary>
 public sealed class MemoryCharge(MemoryBudget budget)
 {
     public MemoryBudget Budget { get; private set; } = budget;
 
     public long Bytes { get; private set; }
 
-    /// <summary>From now on its bytes count in the share of this user.</summary>
+    /// <summary>Transfers the current and future charges to this user's share.</summary>
     public void MoveTo(Principal user)
     {
         var share = Budget.ShareOf(user);

@@ -16,13 +16,16 @@ public sealed record Acl(
 {
     public const string Wildcard = "*";
 
-    /// <summary>Such as <c>topic/orders</c>, or <c>topic/shop.*</c> for a prefix.</summary>
+    /// <summary>The resource pattern as text, such as <c>topic/orders</c>, or <c>topic/shop.*</c> for a prefix.</summary>
     public string Resources => $"{new Resource(Type, Name)}{(Pattern == PatternType.Prefixed ? Wildcard : "")}";
 
     public bool CoversName(string name) =>
         Pattern == PatternType.Prefixed ? name.StartsWith(Name, StringComparison.Ordinal) : Name == name || Name == Wildcard;
 
-    /// <summary>A caller that may use or change a resource may also describe it. A denial implies nothing.</summary>
+    /// <summary>
+    /// Returns whether this ACL applies to an operation. A caller that may use or change a resource may also describe it. A denial implies
+    /// nothing.
+    /// </summary>
     public bool Covers(AclOperation operation) =>
         (Operation, operation) switch
         {
@@ -47,7 +50,7 @@ public sealed record AclFilter(
     PermissionType Permission = PermissionType.Any
 )
 {
-    /// <summary>A part has a number that this version does not know.</summary>
+    /// <summary>Whether any enum field has a value that this version does not know.</summary>
     public bool HasUnknown => !(IsKnown(Type) && IsKnown(Pattern) && IsKnown(Operation) && IsKnown(Permission));
 
     /// <summary>At most one ACL can match.</summary>
@@ -72,8 +75,8 @@ public sealed record AclFilter(
 }
 
 /// <summary>
-/// How the name in an ACL is compared with that of a resource. With Kafka's numbers (KIP-290). Only filters have <see cref="Any"/>, and
-/// <see cref="Match"/>: all that cover the name.
+/// How an ACL's name is matched against resource names, with Kafka's numbers (KIP-290). <see cref="Any"/> and <see cref="Match"/> are for
+/// filters only; the latter selects all patterns that cover the name.
 /// </summary>
 public enum PatternType
 {

@@ -12,7 +12,7 @@ public static class OpenSsl
         !OperatingSystem.IsLinux() || NativeLibrary.TryLoad("libssl.so.3", out _) || NativeLibrary.TryLoad("libssl.so.1.1", out _)
     );
 
-    /// <summary>Call it before that first use. Throws <see cref="IOException"/> with one plain sentence.</summary>
+    /// <summary>Throws <see cref="IOException"/> if OpenSSL is missing. Call it before the first use of cryptography.</summary>
     public static void Require()
     {
         if (!IsPresent.Value)

@@ -47,7 +47,7 @@ public readonly record struct QuotaEntity(string? User = null, string? ClientId 
                 _ => entity,
             });
 
-    /// <summary>Such as <c>user/shop client-id/*</c>.</summary>
+    /// <summary>Formats the entity, for example as <c>user/shop client-id/*</c>.</summary>
     public override string ToString() => string.Join(' ', Parts.Select(part => $"{part.Type}/{part.Name ?? "*"}"));
 }
 
@@ -63,7 +63,7 @@ public static class QuotaKeys
     /// <summary>Partitions created or deleted (KIP-599).</summary>
     public const string Mutations = "controller_mutation_rate";
 
-    /// <summary>The only key for addresses (KIP-612).</summary>
+    /// <summary>The connection rate, which is the only quota for IP addresses (KIP-612).</summary>
     public const string Connections = "connection_creation_rate";
 
     public static IReadOnlyList<string> All { get; } = [Produce, Consume, RequestTime, Mutations, Connections];

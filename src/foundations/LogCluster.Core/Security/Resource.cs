@@ -36,7 +36,7 @@ public readonly record struct Resource(ResourceType Type, string Name)
     /// <summary>The owner of delegation tokens (KIP-373).</summary>
     public static Resource User(Principal owner) => new(ResourceType.User, owner.ToString());
 
-    /// <summary>Such as <c>topic/orders</c>, or <c>cluster</c>.</summary>
+    /// <summary>Formats the resource, for example as <c>topic/orders</c> or <c>cluster</c>.</summary>
     public override string ToString() => this == Cluster ? "cluster" : $"{AclWords.Of(Type)}/{Name}";
 }
 

@@ -10,8 +10,8 @@ public sealed record ScramCredential(byte[] Salt, byte[] StoredKey, byte[] Serve
     public const int IterationsMax = 16_384;
 
     /// <summary>
-    /// The same password as RabbitMQ stores it, for a user of its management API; otherwise empty. If only this is known, the other values
-    /// fit no password.
+    /// The RabbitMQ password hash of a management API user; otherwise empty. If only this hash is known, the SCRAM values match no
+    /// password.
     /// </summary>
     public byte[] RabbitHash { get; init; } = [];
 
@@ -32,7 +32,9 @@ public sealed record ScramMechanism(string Name, sbyte Code, HashAlgorithmName A
 
     public static ScramMechanism? Find(sbyte code) => All.FirstOrDefault(mechanism => mechanism.Code == code);
 
-    /// <summary>Takes milliseconds on purpose. Like Kafka, it does not normalize the password.</summary>
+    /// <summary>
+    /// Derives the salted password, which deliberately takes milliseconds. Like Kafka, it does not normalize the password.
+    /// </summary>
     public byte[] SaltPassword(string password, ReadOnlySpan<byte> salt, int iterations) =>
         Rfc2898DeriveBytes.Pbkdf2(Encoding.UTF8.GetBytes(password), salt, iterations, Available, HashBytes);
 

@@ -1,6 +1,8 @@
 namespace LogCluster.Core.Security;
 
-/// <summary>The tenant shop is a user who owns all names of topics, groups and transactional ids that begin with "shop.".</summary>
+/// <summary>
+/// Maps resource names to tenants. For example, the user <c>shop</c> owns all topics, groups and transactional ids that begin with "shop.".
+/// </summary>
 public static class Tenants
 {
     public static string PrefixOf(string tenant) => $"{tenant}.";
@@ -8,20 +10,23 @@ public static class Tenants
     /// <summary>The tenant that would own a name; null for a name without a prefix.</summary>
     public static string? Of(string name) => name.IndexOf('.', StringComparison.Ordinal) is > 0 and var dot ? name[..dot] : null;
 
-    /// <summary>The user whose share of memory counts for a name, if no other is known. Names without a prefix have one together.</summary>
+    /// <summary>
+    /// Returns the user to charge for a resource's memory when no other user is known. Names without a tenant prefix share the anonymous
+    /// user.
+    /// </summary>
     public static Principal UserOf(string name) => Of(name) is { } tenant ? Principal.User(tenant) : Principal.Anonymous;
 }
 
 /// <summary>
-/// Our own keys among the quotas of a user. Each limits how many things may exist below the prefix of that tenant, made by any user.
-/// Kafka reads such a quota, and ignores it.
+/// The LogCluster quota keys that limit the number of resources with a tenant's prefix, whoever creates them. Kafka reads these quotas but
+/// ignores them.
 /// </summary>
 public static class LimitKeys
 {
     /// <summary>The partitions of its topics, in the whole cluster.</summary>
     public const string Partitions = "partition_limit";
 
-    /// <summary>On each broker, like the next ones.</summary>
+    /// <summary>The tenant's groups. This limit and the following limits apply per broker.</summary>
     public const string Groups = "group_limit";
 
     /// <summary>The committed offsets of its groups.</summary>
@@ -35,11 +40,11 @@ public static class LimitKeys
     public static IReadOnlyList<string> All { get; } = [Partitions, Groups, Offsets, Producers, TransactionalIds];
 }
 
-/// <summary>How many things of one kind a tenant may have. It refuses only new ones.</summary>
+/// <summary>The maximum number of resources of one kind for a tenant. Only new resources are rejected.</summary>
 /// <param name="Key">One of <see cref="LimitKeys"/>.</param>
 public sealed record TenantLimit(string Tenant, string Key, long CountMax)
 {
-    /// <summary>Clients do not retry this error.</summary>
+    /// <summary>The error for a request that exceeds the limit. Clients do not retry this error.</summary>
     public Fault Refusal =>
         new(ErrorCode.PolicyViolation, $"The names with the prefix '{Tenants.PrefixOf(Tenant)}' would exceed their {Key} of {CountMax}.");
 }

@@ -16,7 +16,8 @@ public static class ConcurrentTasks
     }
 
     /// <summary>
-    /// Works on the items in their order, on so many at a time. After a failure it begins no further one, and throws when all have ended.
+    /// Processes the items in order, at most <c>countMax</c> at a time. After a failure, it starts no more items, and throws when the
+    /// running items finish.
     /// </summary>
     public static async Task ForEachAsync<T>(this IEnumerable<T> items, int countMax, Func<T, Task> work)
     {

@@ -148,7 +148,7 @@ public sealed class OffsetMonitor(TimeProvider time, long initialOffset = 0)
     {
         private IOffsetWaiter? _waiter = waiter;
 
-        /// <summary>The next one that is signalled at the same time.</summary>
+        /// <summary>The next registration in the list of those being signalled together.</summary>
         public Registration? Next { get; set; }
 
         public bool IsWaiting => _waiter is not null;

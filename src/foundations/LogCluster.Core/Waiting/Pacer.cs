@@ -1,8 +1,8 @@
 namespace LogCluster.Core.Waiting;
 
 /// <summary>
-/// Spaces transfers, so that each waits for the time that those before it have taken at the rate. A new rate ends those waits.
-/// Thread-safe.
+/// Limits throughput by delaying each transfer until the earlier transfers fit the configured rate. A rate change wakes the waiting
+/// transfers. Thread-safe.
 /// </summary>
 public sealed class Pacer(Func<long> bytesPerSecond, TimeProvider time)
 {

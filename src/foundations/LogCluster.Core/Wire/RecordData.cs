@@ -15,7 +15,7 @@ public readonly struct RecordData : IEquatable<RecordData>
         HasValue = true;
     }
 
-    /// <summary>The message takes over the region, and later the writer does.</summary>
+    /// <summary>Wraps a region. Ownership passes to the message, and later to its writer.</summary>
     public RecordData(IByteRegion region)
     {
         Region = region;
@@ -67,7 +67,9 @@ public interface IByteRegion : IDisposable
 {
     int Length { get; }
 
-    /// <summary>It holds scarce memory. The writer then copies it, so that a client that does not read keeps only its response.</summary>
+    /// <summary>
+    /// Whether the region occupies scarce memory. The writer copies such a region, so that a stalled client retains only its response.
+    /// </summary>
     bool IsInMemory => false;
 
     /// <summary>Fills <paramref name="destination"/> with the bytes from <paramref name="offset"/> on.</summary>

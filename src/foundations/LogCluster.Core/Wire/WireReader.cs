@@ -29,10 +29,12 @@ public ref struct WireReader
     /// <summary>The elements of all arrays and the tagged fields so far. Decoded, each takes far more memory than on the wire.</summary>
     public int EntryCount { get; private set; }
 
-    /// <summary>A message with more entries fails with <see cref="WireError.TooManyEntries"/>.</summary>
+    /// <summary>The limit for <c>EntryCount</c>. A message with more entries fails with <see cref="WireError.TooManyEntries"/>.</summary>
     public int EntriesMax { get; init; } = int.MaxValue;
 
-    /// <summary>The letters of the names around the current field, such as a group and a topic. Generated code keeps it current.</summary>
+    /// <summary>
+    /// The total length of the names that enclose the current field, such as a group and a topic. Generated code keeps it current.
+    /// </summary>
     public int NameLength { get; set; }
 
     public readonly int Position => _position;

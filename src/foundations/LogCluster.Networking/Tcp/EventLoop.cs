@@ -22,16 +22,16 @@ internal sealed class EventLoop : SynchronizationContext
     /// <summary>The time until the next check otherwise. The supervisor helps when work waits at two checks in a row.</summary>
     private const int AlertIntervalMs = 2;
 
-    /// <summary>After so many checks of an idle loop, the supervisor sleeps until there is work.</summary>
+    /// <summary>The number of idle checks after which the supervisor sleeps until there is work.</summary>
     private const int IdleChecksMax = 2;
 
-    /// <summary>After so many checks without a new callback, half a second, threads that compute count as blocked, too.</summary>
+    /// <summary>The number of checks without a new callback (half a second) after which busy threads also count as blocked.</summary>
     private const int StuckChecksMax = 250;
 
-    /// <summary>A thread polls after so many callbacks, even if more are queued.</summary>
+    /// <summary>The maximum number of callbacks that a thread runs between polls.</summary>
     private const int CallbacksPerPollMax = 128;
 
-    /// <summary>It also polls after this time, or work that keeps queueing its own next step would hold up all sockets.</summary>
+    /// <summary>The maximum time between polls, so that work that keeps requeueing itself cannot starve the sockets.</summary>
     private static readonly TimeSpan PollIntervalMax = TimeSpan.FromMicroseconds(500);
 
     /// <summary>
@@ -39,13 +39,13 @@ internal sealed class EventLoop : SynchronizationContext
     /// </summary>
     private static readonly TimeSpan RoundMax = TimeSpan.FromMilliseconds(4);
 
-    /// <summary>A callback that takes longer is slow. To validate a megabyte of gzip takes less.</summary>
+    /// <summary>The duration above which a callback counts as slow. Validating a megabyte of gzip takes less.</summary>
     private const int CallbackMsMax = 20;
 
-    /// <summary>The loop has one thread less on call after so long without a backlog.</summary>
+    /// <summary>The time without a backlog after which <c>_threadsOnCall</c> decreases by one.</summary>
     private const int OnCallMs = 100;
 
-    /// <summary>One for each processor, and the rest for calls that block.</summary>
+    /// <summary>The thread limit: one per processor, plus spare threads for blocking calls.</summary>
     private static readonly int ThreadsMax = Environment.ProcessorCount + 64;
 
     private static readonly TimeSpan SpareThreadLifetime = TimeSpan.FromSeconds(20);
@@ -147,7 +147,9 @@ internal sealed class EventLoop : SynchronizationContext
         }
     }
 
-    /// <summary>A thread of the loop wakes no other one: it runs the callback itself in a moment.</summary>
+    /// <summary>
+    /// Queues a callback. A loop thread that calls this wakes no other thread, because it will soon run the callback itself.
+    /// </summary>
     public override void Post(SendOrPostCallback d, object? state)
     {
         _queue.Enqueue((d, state));
@@ -288,7 +290,10 @@ internal sealed class EventLoop : SynchronizationContext
         /// <summary>Sleeps until it is woken; false after the timeout.</summary>
         public bool TrySleep(TimeSpan timeout) => TrySleep(() => true, timeout);
 
-        /// <summary>A thread that makes the condition false and then calls <see cref="TryWakeOne"/> cannot be missed.</summary>
+        /// <summary>
+        /// Sleeps until woken, if the condition holds. A thread that makes the condition false and then calls <see cref="TryWakeOne"/>
+        /// cannot be missed.
+        /// </summary>
         public void SleepIf(Func<bool> condition) => TrySleep(condition, Timeout.InfiniteTimeSpan);
 
         private bool TrySleep(Func<bool> condition, TimeSpan timeout)

@@ -12,7 +12,7 @@ internal sealed class FrameSender(IByteTransport transport)
     /// <summary>Large enough to make system calls cheap, small enough to stay in the processor's cache between read and send.</summary>
     private const int ChunkBytesMax = 256 * 1024;
 
-    /// <summary>Room for many responses to producers.</summary>
+    /// <summary>The minimum send buffer size, which fits many produce responses.</summary>
     private const int ChunkBytesMin = 16 * 1024;
 
     /// <summary>
@@ -34,6 +34,7 @@ internal sealed class FrameSender(IByteTransport transport)
 
     private int TurnBytesLeft => EventLoop.BytesPerTurnMax - _bytesInTurn;
 
+    /// <summary>Sends one frame, including its regions.</summary>
     /// <param name="hasMore">The end of the frame may wait for the next one.</param>
     public ValueTask SendAsync(WireWriter frame, bool hasMore) =>
         frame.TotalLength == frame.Position && _filled == 0 && !hasMore

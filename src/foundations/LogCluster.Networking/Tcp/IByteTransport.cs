@@ -19,7 +19,7 @@ internal interface IByteTransport : IDisposable
     /// <summary>Completes, but never fails, when another <see cref="Receive"/> is worthwhile, whatever the last one returned.</summary>
     ValueTask WaitToReceiveAsync();
 
-    /// <summary>Returns how many of the bytes were sent, which may be none after a wait.</summary>
+    /// <summary>Sends bytes, and returns how many were sent. The count may be zero after a wait.</summary>
     /// <param name="hasMore">Another call follows at once, whose bytes may share a packet with these.</param>
     ValueTask<int> SendAsync(ReadOnlyMemory<byte> bytes, bool hasMore);
 }

@@ -9,7 +9,9 @@ namespace LogCluster.Networking.Tcp;
 /// </summary>
 public static class ListeningSockets
 {
-    /// <summary>Both loopback addresses, also if the file of hosts has only one: some clients do not ask it (RFC 6761).</summary>
+    /// <summary>
+    /// The name that binds both loopback addresses, even if the hosts file lists only one. Some clients ignore that file (RFC 6761).
+    /// </summary>
     private const string Localhost = "localhost";
 
     /// <summary>How often to draw a free port. One that is free on the first address may be taken on another.</summary>
@@ -29,7 +31,7 @@ public static class ListeningSockets
             backlog
         );
 
-    /// <summary>The same for the addresses of a name.</summary>
+    /// <summary>Opens listening sockets on one port for the resolved addresses of a host.</summary>
     public static IReadOnlyList<Socket> Open(IReadOnlyList<IPAddress> addresses, int port, int backlog)
     {
         for (var draws = 1; ; draws++)
@@ -55,7 +57,7 @@ public static class ListeningSockets
         }
     }
 
-    /// <summary>Returns null if this machine does not have the address.</summary>
+    /// <summary>Opens one listening socket. Returns null if this machine does not have the address.</summary>
     private static Socket? TryOpen(IPEndPoint endPoint, int backlog)
     {
         Socket? socket = null;

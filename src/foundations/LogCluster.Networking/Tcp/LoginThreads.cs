@@ -32,7 +32,7 @@ public static class LoginThreads
         }
     }
 
-    /// <summary>The caller continues on its own scheduler.</summary>
+    /// <summary>Runs work on an authentication thread. The caller continues on its own scheduler.</summary>
     public static async Task<T> RunAsync<T>(Func<T> work)
     {
         await EnterAsync();

@@ -6,7 +6,10 @@ namespace LogCluster.Networking.Tcp;
 /// <summary>Opens the sockets of outgoing connections. Thread-safe.</summary>
 public static class OutgoingSockets
 {
-    /// <summary>Below the minute after which the strictest load balancers forget a connection. The system would wait two hours.</summary>
+    /// <summary>
+    /// The idle time before TCP keepalive starts. Strict load balancers drop connections after a minute, and the system default is two
+    /// hours.
+    /// </summary>
     private const int KeepAliveIdleSeconds = 30;
     private const int KeepAliveIntervalSeconds = 10;
 

@@ -28,7 +28,9 @@ internal sealed class PortableSocket : ISocketTransport
 
     public int UnreadBytes => _socket.Available;
 
-    /// <summary>Sees the end only behind the last unread byte, because no portable call looks past them.</summary>
+    /// <summary>
+    /// Whether the peer has closed the connection. Portable calls detect this only after all received bytes have been read.
+    /// </summary>
     public bool HasPeerClosed
     {
         get

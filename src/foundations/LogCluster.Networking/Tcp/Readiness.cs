@@ -38,7 +38,7 @@ internal sealed class Readiness : IValueTaskSource
     }
 
     /// <summary>
-    /// Ends all future waits, too: the system reports the end of a connection only once, maybe together with its last bytes.
+    /// Completes the current wait and all future waits. The system reports a closed connection only once, possibly with its last bytes.
     /// </summary>
     public void SignalForever()
     {

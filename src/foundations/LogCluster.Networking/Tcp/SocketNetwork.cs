@@ -102,6 +102,9 @@ public sealed record TcpNetworkOptions
     /// <summary>The shared budget of all received frames until they are disposed; null for no limit.</summary>
     public MemoryBudget? ReceiveBudget { get; init; }
 
-    /// <summary>A lower limit for requests must not refuse the responses that followers and gateways have asked for.</summary>
+    /// <summary>
+    /// Returns the options for receiving responses, with at least the default frame size limit. A lower limit for requests must not refuse
+    /// the responses that followers and gateways have asked for.
+    /// </summary>
     internal TcpNetworkOptions ForResponses() => this with { FrameBytesMax = Math.Max(FrameBytesMax, UsualFrameBytesMax) };
 }

@@ -28,7 +28,7 @@ internal static partial class SystemResolver
         }
     }
 
-    /// <summary>Takes a thread of its own. .NET would block one of the pool, on which the quorum runs.</summary>
+    /// <summary>Resolves a name on a dedicated thread. .NET would block a thread of the pool, on which the quorum runs.</summary>
     private static Task<IReadOnlyList<string>> LookUpAsync(string name)
     {
         try
@@ -45,7 +45,8 @@ internal static partial class SystemResolver
     }
 
     /// <summary>
-    /// For the machine's own name .NET adds the addresses of all interfaces. That would open a private listener to every network.
+    /// Resolves this machine's own name through the C library. For the machine's own name .NET adds the addresses of all interfaces. That
+    /// would open a private listener to every network.
     /// </summary>
     private static unsafe IPAddress[] LookUpOwn(string name)
     {

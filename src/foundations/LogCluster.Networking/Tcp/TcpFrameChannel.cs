@@ -21,7 +21,7 @@ internal sealed class TcpFrameChannel : IFrameChannel
     /// </summary>
     private const int UnbudgetedFirstFrameBytesMax = 16 * 1024;
 
-    /// <summary>A peer that sends more frames without a pause lets all other connections go first, such as its own consumers.</summary>
+    /// <summary>The number of consecutive frames after which a connection yields to others, such as the peer's own consumers.</summary>
     private const int FramesPerTurnMax = 256;
 
     private readonly ISocketTransport _socket;

@@ -12,7 +12,7 @@ internal sealed class TlsTransport : IByteTransport
     public const int AlertRecord = 21;
     public const int HandshakeRecord = 22;
 
-    /// <summary>Four records of TLS. A sender sees its progress in these steps.</summary>
+    /// <summary>The maximum size of one read or write: four TLS records. A sender sees its progress in these steps.</summary>
     private const int PieceBytes = 64 * 1024;
 
     private readonly ISocketTransport _socket;
@@ -22,7 +22,9 @@ internal sealed class TlsTransport : IByteTransport
     private ValueTask<bool>? _arrival;
     private Exception? _failure;
 
-    /// <summary>The server, until its first byte. In TLS 1.3 it judges a client only after the client has finished its handshake.</summary>
+    /// <summary>
+    /// The server's address until its first byte arrives. In TLS 1.3, a server can reject a client after the client finishes its handshake.
+    /// </summary>
     private PeerAddress? _undecided;
 
     private TlsTransport(ISocketTransport socket, SslStream tls, PeerAddress? server)
@@ -34,7 +36,9 @@ internal sealed class TlsTransport : IByteTransport
 
     public PeerCertificate? Certificate { get; }
 
-    /// <summary>Shakes hands away from the event loop. Disposing the socket ends it. Throws <see cref="IOException"/>.</summary>
+    /// <summary>
+    /// Performs the TLS handshake outside the event loop. Disposing the socket aborts the handshake. Throws <see cref="IOException"/>.
+    /// </summary>
     public static Task<TlsTransport> OpenAsync(ISocketTransport socket, TlsHandshake handshake, PeerAddress remote) =>
         Task.Run(async () =>
         {
@@ -125,7 +129,7 @@ internal sealed class TlsTransport : IByteTransport
     {
         private readonly ReadAhead _receiver = new(socket, PieceBytes);
 
-        /// <summary>Reads continue on the <see cref="LoginThreads"/>.</summary>
+        /// <summary>Whether the peer is unauthenticated, so that reads continue on the <see cref="LoginThreads"/>.</summary>
         public bool IsOfStranger { get; set; }
 
         public async Task ExpectHelloAsync()

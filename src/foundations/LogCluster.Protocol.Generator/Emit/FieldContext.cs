@@ -39,8 +39,8 @@ internal sealed class FieldContext(MessageSchema message, StructSchema owner, Fi
 internal static class CSharpType
 {
     /// <summary>
-    /// A tagged struct that is not nullable is still null in C# while it is absent: most messages lack it, and an object for each would
-    /// waste memory.
+    /// Returns whether null represents the field's default. A tagged struct that is not nullable is still null in C# while it is absent:
+    /// most messages lack it, and an object for each would waste memory.
     /// </summary>
     public static bool IsAbsentWhenDefault(FieldSchema field) => field is { Tag: not null, Type.IsStruct: true } && field.Nullable.IsEmpty;
 

@@ -153,7 +153,7 @@ internal static class MessageEmitter
         + (CSharpType.IsAbsentWhenDefault(field.Schema) ? ", null when absent" : "")
         + ".";
 
-    /// <summary>The private constructor skips the objects that Read replaces.</summary>
+    /// <summary>Writes the constructors of a generated type. The private constructor skips the objects that Read replaces.</summary>
     private static void EmitConstructors(CodeWriter code, List<FieldContext> fields, string typeName)
     {
         var objects = fields.Where(field => DefaultValue.IsObject(field.Schema)).ToList();

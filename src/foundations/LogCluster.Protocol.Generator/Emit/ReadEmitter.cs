@@ -52,14 +52,18 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
 
     private bool IsRequest => message.Name.EndsWith("Request", StringComparison.Ordinal);
 
-    /// <summary>See <c>WireLimits.RepeatedLettersMax</c>.</summary>
+    /// <summary>
+    /// Returns whether the field is a name that applies to the entries of an array. See <c>WireLimits.RepeatedLettersMax</c>.
+    /// </summary>
     private bool IsNameAroundArray(FieldContext field) =>
         IsRequest
         && field.Type is { Element: WireType.String, IsArray: false }
         && _fields.Exists(other => other.Type.IsArray)
         && Array.Exists(["Id", "Name", "Topic", "Path"], ending => field.Schema.Name.EndsWith(ending, StringComparison.Ordinal));
 
-    /// <summary>Limits the initial capacity of the list, as an object needs more memory than its encoded bytes.</summary>
+    /// <summary>
+    /// Writes the code that reads an array. Limits the initial capacity of the list, as an object needs more memory than its encoded bytes.
+    /// </summary>
     private void EmitArray(FieldContext field, string target)
     {
         code.OpenBrace();
@@ -81,7 +85,10 @@ internal sealed class ReadEmitter(CodeWriter code, MessageSchema message, Struct
         code.Close();
     }
 
-    /// <summary>Elements of fixed size need no more memory than in the message, so their list gets its full capacity at once.</summary>
+    /// <summary>
+    /// Returns the expression for a list's initial capacity. Elements of fixed size need no more memory than in the message, so their list
+    /// gets its full capacity at once.
+    /// </summary>
     private static string Capacity(FieldContext field) =>
         field.Type.Element is WireType.String or WireType.Bytes or WireType.Struct ? "ArrayCapacity.For(count)" : "count";
 

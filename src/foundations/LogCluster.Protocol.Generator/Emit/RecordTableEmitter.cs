@@ -52,7 +52,7 @@ internal static class RecordTableEmitter
         return code.ToString();
     }
 
-    /// <summary>The class names of key and value differ only in their last word.</summary>
+    /// <summary>Derives the record type name from a class name. The class names of key and value differ only in their last word.</summary>
     public static string GroupTypeName(string className, string part) =>
         className.EndsWith(part, StringComparison.Ordinal) ? className.Substring(0, className.Length - part.Length) : className;
 

@@ -95,7 +95,10 @@ internal sealed class WriteEmitter(CodeWriter code, MessageSchema message, Struc
             _ => Element(field, version, Shorten(field, NotNull(field, version))),
         };
 
-    /// <summary>Error messages quote clients and may exceed the longest string, so they are shortened. Other texts must fit.</summary>
+    /// <summary>
+    /// Returns the expression that truncates an error message field. Error messages quote clients and may exceed the longest string, so
+    /// they are shortened. Other texts must fit.
+    /// </summary>
     private static string Shorten(FieldContext field, string value) =>
         field.Type.Element == WireType.String && field.Schema.Name.EndsWith("ErrorMessage", StringComparison.Ordinal)
             ? $"MessageRules.Shorten({value})"

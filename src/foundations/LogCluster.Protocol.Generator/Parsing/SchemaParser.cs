@@ -24,6 +24,7 @@ internal sealed class SchemaParser
         _sharedEnums = shared?.Enums ?? EquatableArray<EnumSchema>.Empty;
     }
 
+    /// <summary>Parses one schema file. Errors are returned in the result.</summary>
     /// <param name="sharedText">The content of the shared schemas, whose structs and enums every schema may use.</param>
     public static SchemaFile Parse(string path, string text, string sharedText = "")
     {

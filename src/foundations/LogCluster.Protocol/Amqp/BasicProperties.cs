@@ -109,6 +109,7 @@ public readonly record struct BasicProperties(ReadOnlyMemory<byte> Bytes)
         return With(HeadersBit, size, headers.Bytes.Span);
     }
 
+    /// <summary>Returns a copy with the given reply-to address.</summary>
     /// <param name="address">In ASCII.</param>
     public BasicProperties WithReplyTo(string address) => With(ReplyToBit, [(byte)address.Length], Encoding.ASCII.GetBytes(address));
 
@@ -126,6 +127,7 @@ public readonly record struct BasicProperties(ReadOnlyMemory<byte> Bytes)
 
     public BasicProperties WithoutExpiration() => With(ExpirationBit, [], []);
 
+    /// <summary>Returns a copy in which one property is set or removed.</summary>
     /// <param name="size">The length prefix; empty to remove the property.</param>
     private BasicProperties With(int bit, ReadOnlySpan<byte> size, ReadOnlySpan<byte> value)
     {

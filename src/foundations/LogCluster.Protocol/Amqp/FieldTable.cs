@@ -35,6 +35,7 @@ public readonly record struct FieldTable(ReadOnlyMemory<byte> Bytes)
         return new(writer.WrittenSpan.ToArray());
     }
 
+    /// <summary>Returns the entry with this name, or null.</summary>
     /// <param name="name">In ASCII.</param>
     public Field? Find(string name)
     {
@@ -114,6 +115,7 @@ public readonly record struct Field(ReadOnlyMemory<byte> NameUtf8, char Type, Re
 
     public static Field Of(string name, FieldTable table) => new(Encoding.UTF8.GetBytes(name), 'F', table.Bytes);
 
+    /// <summary>Creates a 64-bit integer or timestamp field.</summary>
     /// <param name="type">An eight-byte type: a long integer or a timestamp.</param>
     public static Field Of(string name, long number, char type = 'l')
     {

@@ -26,6 +26,7 @@ internal static class PropertyConversion
 
     public static bool IsAnnotation(Field field) => field.NameUtf8.Span.StartsWith("x-"u8);
 
+    /// <summary>Converts AMQP 1.0 sections to AMQP 0-9-1 basic properties.</summary>
     /// <param name="hasBody">False if the body is empty, so that it cannot consist of encoded sections.</param>
     public static BasicProperties ToBasic(MessageSections sections, bool hasBody)
     {

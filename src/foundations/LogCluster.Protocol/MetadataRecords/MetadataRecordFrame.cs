@@ -41,7 +41,9 @@ public static class MetadataRecordFrame
         return reader.Failed ? null : record;
     }
 
-    /// <summary>Decodes nothing. Every type is below 128, so it takes one byte.</summary>
+    /// <summary>
+    /// Returns whether an encoded record has this type, without decoding it. Every type is below 128, so it takes one byte.
+    /// </summary>
     public static bool HasType(ReadOnlySpan<byte> value, MetadataRecordType type) =>
         value is [(byte)FrameVersion, var found, ..] && found == (int)type;
 

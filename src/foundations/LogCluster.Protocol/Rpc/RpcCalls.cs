@@ -15,15 +15,15 @@ public static class RpcCalls
 
     private const int StepSeconds = 8;
 
-    /// <summary>Includes the 30 seconds that one object store request may take.</summary>
+    /// <summary>The timeout of a transfer call. Includes the 30 seconds that one object store request may take.</summary>
     private const int TransferSeconds = 30 + StepSeconds;
 
-    /// <summary>Fits a few strings of the maximum length.</summary>
+    /// <summary>The size limit of small requests. Fits a few strings of the maximum length.</summary>
     private const int SmallBytes = 256 << 10;
 
     private const int HttpRequestBytesMax = RegistryCall.BodyBytesMax + SmallBytes;
 
-    /// <summary>Fits a list of all partitions of a very large cluster.</summary>
+    /// <summary>The size limit of bulk requests. Fits a list of all partitions of a very large cluster.</summary>
     private const int BulkBytes = 100 << 20;
 
     /// <summary>Only <c>socket.request.max.bytes</c> applies, because the operator configures the maximum message size.</summary>

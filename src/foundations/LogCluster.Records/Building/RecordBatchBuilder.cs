@@ -95,7 +95,7 @@ public sealed class RecordBatchBuilder : IDisposable
         (Deferred ??= new(_plain)).Add(valueEnd - value.Length, value, valueCrc);
     }
 
-    /// <summary>Returns the position in the batch at which the value ends.</summary>
+    /// <summary>Appends one record, and returns the position in the batch at which its value ends.</summary>
     private int AppendRecord(
         long offset,
         long timestampMs,
@@ -277,7 +277,7 @@ public sealed class RecordBatchBuilder : IDisposable
 /// <summary>A record header to write (KIP-82).</summary>
 public readonly record struct RecordHeader(string Key, ReadOnlyMemory<byte>? Value)
 {
-    /// <summary>Keeps null apart from empty, which the conversion of an array does not.</summary>
+    /// <summary>Creates a header. Unlike the implicit array conversion, it distinguishes a null value from an empty value.</summary>
     public static RecordHeader Of(string key, byte[]? value) => value is null ? new(key, null) : new(key, value);
 
     public static RecordHeader OfText(string key, string value) => new(key, Encoding.UTF8.GetBytes(value));

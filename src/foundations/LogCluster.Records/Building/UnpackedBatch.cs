@@ -17,8 +17,8 @@ public sealed class UnpackedBatch
     private readonly long _fromOffset;
     private readonly long _belowOffset;
 
-    /// <summary>Unpacks the records of a range of offsets. Of a batch that is damaged or too large, it has none.</summary>
-    /// <param name="aheadBytes">It continues beyond <paramref name="lastOffset"/> until it has so many bytes.</param>
+    /// <summary>Unpacks the records in an offset range. A damaged or oversized batch yields no records.</summary>
+    /// <param name="aheadBytes">Unpacking continues beyond <paramref name="lastOffset"/> until this many bytes are unpacked.</param>
     /// <param name="decompressedBytesMax">Limits the work and the memory for a compressed batch.</param>
     public UnpackedBatch(in RecordBatchView batch, long firstOffset, long lastOffset, long aheadBytes, long decompressedBytesMax)
     {
@@ -62,7 +62,7 @@ public sealed class UnpackedBatch
 
     public long SizeBytes => _bytes.Length + ((long)_offsets.Capacity * (sizeof(long) + sizeof(int)));
 
-    /// <summary>Whether it has all that can be unpacked between these offsets, inclusive.</summary>
+    /// <summary>Returns whether the unpacked range includes both offsets.</summary>
     public bool Covers(long firstOffset, long lastOffset) => firstOffset >= _fromOffset && lastOffset < _belowOffset;
 
     /// <summary>Writes a batch with the records at these ascending offsets. If one is missing, it writes nothing.</summary>

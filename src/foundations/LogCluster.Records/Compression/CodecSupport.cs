@@ -12,7 +12,9 @@ public static class CodecSupport
     public static string? FindProblem(CompressionCodec codec) =>
         (uint)codec < CodecCount ? null : $"Compression codec {(int)codec} is not assigned.";
 
-    /// <summary>Tries a call, because a published binary has no file to look for.</summary>
+    /// <summary>
+    /// Returns whether a native library is available by calling it, because a published binary has no library file to look for.
+    /// </summary>
     internal static bool CanCall(Action library)
     {
         try

@@ -57,8 +57,8 @@ public abstract class Decompressor : IDisposable
     }
 
     /// <summary>
-    /// Keeps the context only if its stream has ended. A reset does not clear everything: liblz4 up to 1.9.4 remembers how many bytes an
-    /// unfinished frame had announced, and then refuses the next client's frame.
+    /// Pools or disposes a context. Only a context whose stream has ended is reused. A reset does not clear everything: liblz4 up to 1.9.4
+    /// remembers how many bytes an unfinished frame had announced, and then refuses the next client's frame.
     /// </summary>
     public static void Return(Decompressor decompressor)
     {

@@ -1,6 +1,6 @@
 namespace LogCluster.Records.Compression;
 
-/// <summary>Gzip by zlib.</summary>
+/// <summary>Compresses gzip streams with zlib.</summary>
 internal sealed unsafe class GzipCompressor : Compressor
 {
     private static int OutputStepBytes => Knob.Of(16 * 1024, min: 16);
@@ -10,7 +10,7 @@ internal sealed unsafe class GzipCompressor : Compressor
 
     public override CompressionCodec Codec => CompressionCodec.Gzip;
 
-    /// <summary>Creates a new context when the level changes, which is rare.</summary>
+    /// <summary>Starts a new stream. Creates a new context when the level changes, which is rare.</summary>
     public override void Begin(int? level)
     {
         var wanted = level ?? CompressionLevels.GzipDefault;

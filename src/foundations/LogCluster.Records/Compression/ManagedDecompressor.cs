@@ -16,7 +16,7 @@ internal sealed class ManagedDecompressor(CompressionCodec codec) : Decompressor
         _decoder = null;
     }
 
-    /// <summary>Consumes the source as a whole, at the end.</summary>
+    /// <summary>Decompresses into the destination. The source counts as consumed only when the stream ends.</summary>
     protected override DecompressStatus Decompress(ReadOnlySpan<byte> source, Span<byte> destination, out int consumed, out int written)
     {
         (consumed, written) = (0, 0);

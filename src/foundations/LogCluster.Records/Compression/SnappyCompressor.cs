@@ -11,7 +11,7 @@ internal sealed class SnappyCompressor : Compressor
 
     public override CompressionCodec Codec => CompressionCodec.Snappy;
 
-    /// <summary>Snappy has no levels.</summary>
+    /// <summary>Starts a new stream. The level is ignored, because Snappy has no levels.</summary>
     public override void Begin(int? level)
     {
         _length = 0;

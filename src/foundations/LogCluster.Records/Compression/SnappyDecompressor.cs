@@ -9,7 +9,10 @@ namespace LogCluster.Records.Compression;
 /// </summary>
 internal sealed class SnappyDecompressor : Decompressor
 {
-    /// <summary>A framed block has 32 KiB. A raw block contains a whole batch; this limit is far above what producers send.</summary>
+    /// <summary>
+    /// The maximum decompressed block size. A framed block has 32 KiB. A raw block contains a whole batch; this limit is far above what
+    /// producers send.
+    /// </summary>
     public const int BlockBytesMax = 64 * 1024 * 1024;
 
     // Enough for framed blocks. A larger buffer of a raw block returns to the pool after the stream.

@@ -14,7 +14,7 @@ internal static unsafe partial class ZlibNative
 
     private const string FileName = "libz.so.1";
 
-    /// <summary>zlib checks only the first digit.</summary>
+    /// <summary>The zlib version that this binding expects. zlib checks only the first digit.</summary>
     private const string InterfaceVersion = "1.2.11";
 
     /// <summary>A window of 32 KiB (15 bits); adding 16 selects the gzip format.</summary>

@@ -2,7 +2,7 @@ using ZstdSharp.Unsafe;
 
 namespace LogCluster.Records.Compression;
 
-/// <summary>Zstd by ZstdSharp: one frame.</summary>
+/// <summary>Compresses a stream into one zstd frame with ZstdSharp.</summary>
 internal sealed unsafe class ZstdCompressor : Compressor
 {
     private static int OutputStepBytes => Knob.Of(16 * 1024);

@@ -9,7 +9,7 @@ namespace LogCluster.Records;
 /// </summary>
 internal ref struct PayloadWindow
 {
-    /// <summary>Large enough to make refills cheap, small enough for a core's second-level cache.</summary>
+    /// <summary>The window size: large enough to make refills cheap, and small enough for a core's L2 cache.</summary>
     public static int CapacityBytes => Knob.Of(64 * 1024, min: Varint.Int64SizeBytesMax);
 
     private readonly Decompressor? _decompressor;
@@ -21,6 +21,7 @@ internal ref struct PayloadWindow
     private int _position;
     private bool _ended;
 
+    /// <summary>Opens a window at the first record of a batch.</summary>
     /// <param name="producedBytesMax">More decompressed bytes lead to <see cref="RecordFault.TooLargeDecompressed"/>.</param>
     /// <param name="contextBytesMax">The same limit for the codec's own memory, whose size a zstd frame can choose.</param>
     public PayloadWindow(scoped in RecordBatchView batch, long producedBytesMax, long contextBytesMax = long.MaxValue)

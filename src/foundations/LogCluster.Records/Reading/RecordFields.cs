@@ -8,7 +8,7 @@ internal struct RecordFields
     public int OffsetDelta;
     public int KeyAt;
 
-    /// <summary>Negative for null.</summary>
+    /// <summary>The key length in bytes; negative for a null key.</summary>
     public int KeyLength;
 
     public int ValueAt;
@@ -16,7 +16,7 @@ internal struct RecordFields
     public int HeadersAt;
     public int HeaderCount;
 
-    /// <summary>Some length is below -1. Java reads that as null, and librdkafka stops at it.</summary>
+    /// <summary>Whether any length is below -1. Java reads such a length as null, but librdkafka stops consuming.</summary>
     public bool HasOddNull;
 
     /// <summary>Parses a whole body. Record attributes have no assigned bits, so any value is valid.</summary>

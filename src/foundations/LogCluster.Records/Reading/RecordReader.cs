@@ -16,6 +16,7 @@ public ref struct RecordReader
     private RecordView _current;
     private int _read;
 
+    /// <summary>Creates a reader positioned before the first record of a batch.</summary>
     /// <param name="decompressedBytesMax">The validator's limit, for batches that were not validated.</param>
     public RecordReader(scoped in RecordBatchView batch, long decompressedBytesMax = long.MaxValue)
     {
@@ -68,7 +69,7 @@ public ref struct RecordReader
 
     public void Dispose() => _window.Dispose();
 
-    /// <summary>The bytes that it has decompressed so far; all of a batch without compression.</summary>
+    /// <summary>The number of bytes decompressed so far, or the whole payload size of an uncompressed batch.</summary>
     public readonly long ProducedBytes => _window.ProducedBytes;
 }
 

@@ -116,7 +116,7 @@ public readonly ref struct NullableBytes
     /// <summary>A copy of the bytes, or null.</summary>
     public byte[]? ToArray() => HasValue ? Span.ToArray() : null;
 
-    /// <summary>A copy. Unlike a converted array, it keeps null apart from empty.</summary>
+    /// <summary>Copies the bytes. Unlike an array conversion, it distinguishes null from empty.</summary>
     public ReadOnlyMemory<byte>? ToMemory() => HasValue ? new ReadOnlyMemory<byte>(Span.ToArray()) : default(ReadOnlyMemory<byte>?);
 
     public static implicit operator NullableBytes(ReadOnlySpan<byte> span) => new(span);

@@ -10,12 +10,14 @@ public sealed record BatchValidationOptions
     /// <summary>Any batch may decompress to this size, even if <see cref="MessageBytesMax"/> is small.</summary>
     public const long DecompressedBytesFloor = 128L * 1024 * 1024;
 
-    /// <summary>Above that, a batch may decompress to this multiple of <see cref="MessageBytesMax"/>.</summary>
+    /// <summary>
+    /// The decompressed size limit as a multiple of <see cref="MessageBytesMax"/>, if that exceeds <c>DecompressedBytesFloor</c>.
+    /// </summary>
     public const int DecompressedRatioMax = 16;
 
     /// <summary>
-    /// A zstd frame of level 20 or more requests a window of 32 to 128 MiB, which uses memory as it is filled. A batch that fills more than
-    /// this limit is refused, as a few kilobytes could cause it.
+    /// The memory limit of a decompression context. A zstd frame of level 20 or more requests a window of 32 to 128 MiB, which uses memory
+    /// as it is filled. A batch that fills more than this limit is refused, as a few kilobytes could cause it.
     /// </summary>
     public const long ContextBytesMax = 32L * 1024 * 1024;
 
@@ -27,13 +29,13 @@ public sealed record BatchValidationOptions
     /// <summary><c>compression.[codec].level</c> for <see cref="Codec"/>, used only to recompress a batch (KIP-390).</summary>
     public int? CompressionLevel { get; init; }
 
-    /// <summary><c>message.timestamp.type</c>.</summary>
+    /// <summary><c>message.timestamp.type</c>: whether the producer or the leader sets timestamps.</summary>
     public TimestampType TimestampType { get; init; } = TimestampType.CreateTime;
 
-    /// <summary><c>message.timestamp.before.max.ms</c> (KIP-937).</summary>
+    /// <summary><c>message.timestamp.before.max.ms</c>: how far a timestamp may lie in the past (KIP-937).</summary>
     public long TimestampBeforeMaxMs { get; init; } = long.MaxValue;
 
-    /// <summary><c>message.timestamp.after.max.ms</c> (KIP-937).</summary>
+    /// <summary><c>message.timestamp.after.max.ms</c>: how far a timestamp may lie in the future (KIP-937).</summary>
     public long TimestampAfterMaxMs { get; init; } = 3_600_000;
 
     /// <summary><c>max.decompressed.message.bytes</c>: the size of one record of a compressed batch.</summary>
@@ -45,7 +47,7 @@ public sealed record BatchValidationOptions
     /// <summary>Whether <c>cleanup.policy</c> contains <c>compact</c>, which needs a key in each record.</summary>
     public bool RequiresKeys { get; init; }
 
-    /// <summary>Also finds <see cref="ValidatedBatch.StartsAlike"/>.</summary>
+    /// <summary>Whether validation also computes <see cref="ValidatedBatch.StartsAlike"/>.</summary>
     public bool ComparesStarts { get; init; }
 
     /// <summary>Whether the values of an uncompressed batch are read, to compare or compress them.</summary>

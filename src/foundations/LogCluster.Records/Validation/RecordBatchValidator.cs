@@ -15,6 +15,7 @@ public static class RecordBatchValidator
     /// <summary>The first Produce version with zstd (KIP-110).</summary>
     private const int ZstdProduceVersionMin = 7;
 
+    /// <summary>Validates a batch, and returns either the batch to append or an error. The caller disposes the result.</summary>
     /// <param name="records">The records field of one partition: exactly one batch. An incomplete batch after it is ignored.</param>
     /// <param name="produceVersion">The version of the Produce request; pass the newest for batches of the broker itself.</param>
     /// <param name="wallClockMs">The broker's wall clock, to check timestamps.</param>
@@ -118,6 +119,7 @@ public static class RecordBatchValidator
             : null;
     }
 
+    /// <summary>Returns the rejection for a batch with invalid records; null if the records pass.</summary>
     /// <param name="isStoredAsSent">Kafka checks offset deltas only for compressed batches, so others may have gaps.</param>
     private static ValidatedBatch? CheckRecords(in RecordWalk walk, bool isStoredAsSent)
     {
@@ -136,8 +138,8 @@ public static class RecordBatchValidator
     }
 
     /// <summary>
-    /// The checksum was right, so the producer sent the fault: INVALID_RECORD prevents a retry, unlike CORRUPT_MESSAGE. MESSAGE_TOO_LARGE
-    /// makes a producer split its batch.
+    /// Maps a record fault to an error code. The checksum was right, so the producer sent the fault: INVALID_RECORD prevents a retry,
+    /// unlike CORRUPT_MESSAGE. MESSAGE_TOO_LARGE makes a producer split its batch.
     /// </summary>
     private static ErrorCode ErrorOf(RecordFault fault) =>
         fault switch

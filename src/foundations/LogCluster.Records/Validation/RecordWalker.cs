@@ -175,7 +175,7 @@ internal struct RecordWalk
 /// </summary>
 internal static class LargeRecord
 {
-    /// <summary>Sets the numbers of the record. Positions remain 0, as no buffer contains the record.</summary>
+    /// <summary>Validates one large record and reads its numeric fields. Positions remain 0, as no buffer contains the record.</summary>
     public static RecordFault TryCheck(ref PayloadWindow window, int lengthBytes, out RecordFields fields)
     {
         fields = default;

@@ -15,7 +15,8 @@ internal struct SharedStart
 
     public int Count { get; private set; }
 
-    /// <param name="length">Negative for null, which is like null only.</param>
+    /// <summary>Compares the start of a key or value with the first in the batch, and counts a match.</summary>
+    /// <param name="length">Negative for null, which matches only null.</param>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Add(ReadOnlySpan<byte> body, int at, int length)
     {

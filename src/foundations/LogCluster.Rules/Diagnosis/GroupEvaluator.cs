@@ -1,26 +1,29 @@
 namespace LogCluster.Rules.Diagnosis;
 
-/// <summary>The rules of a status, which the metrics of a node and logctl share. A pure function.</summary>
+/// <summary>Evaluates the status of a group, for both node metrics and logctl. A pure function.</summary>
 public static class GroupEvaluator
 {
     private const int LoopJoinsMin = 3;
 
-    /// <summary>A group that gains less than this on its producers will not catch up in any useful time.</summary>
+    /// <summary>The minimum ratio of read to write throughput at which a group catches up in a useful time.</summary>
     private const double GainMin = 1.1;
 
-    /// <summary>A partition is hot if it gets so many times the mean of the others.</summary>
+    /// <summary>The multiple of the other partitions' mean traffic at which a partition counts as hot.</summary>
     private const int SkewMin = 3;
 
     /// <summary>The part of the retention after which unread records are in danger.</summary>
     private const double RetentionUsedMax = 0.9;
 
-    /// <summary>A lag counts as growing for so many windows after the last record.</summary>
+    /// <summary>The number of windows after the last record during which lag still counts as growing.</summary>
     private const int GrowthWindows = 10;
 
-    /// <summary>The same for a queue. Many have no consumers on purpose, such as those for dead letters.</summary>
+    /// <summary>
+    /// The equivalent of <c>GrowthWindows</c> for queues. Many queues, such as dead-letter queues, have no consumers on purpose.
+    /// </summary>
     private const int QueueGrowthWindows = 3;
 
-    /// <param name="memory">It includes the sample.</param>
+    /// <summary>Evaluates a group's status from its current sample and its history.</summary>
+    /// <param name="memory">The group's history, which already includes the sample.</param>
     public static GroupStatus Judge(GroupSample group, GroupMemory memory)
     {
         var loop = FindLoop(group, memory);
@@ -71,7 +74,7 @@ public static class GroupEvaluator
     private static bool HasNewMember(GroupSample group, GroupMemory memory) =>
         memory.Joins is [.., var last] && group.AtMs - last.AtMs < memory.WindowMs;
 
-    /// <summary>The joins of a client that has joined far more often than it has members, and whose rhythm continues.</summary>
+    /// <summary>Returns the joins of a client that is still rejoining regularly, far more often than its member count explains.</summary>
     private static List<ClientJoin> FindLoop(GroupSample sample, GroupMemory memory) =>
         (
             from joins in memory.Joins.GroupBy(one => one.Client, (_, same) => same.ToList(), StringComparer.Ordinal)

@@ -10,14 +10,17 @@ public sealed record GroupMemory(long WindowMs)
 {
     public const int SamplesPerWindow = 8;
 
-    /// <summary>Joins and losses count so long. By default, that covers three restarts at Kubernetes' longest backoff.</summary>
+    /// <summary>
+    /// The number of windows for which joins and record losses are remembered. By default, that covers three restarts at Kubernetes'
+    /// longest backoff.
+    /// </summary>
     private const int RememberedWindows = 10;
 
     private const int JoinsMax = 64;
 
     public IReadOnlyDictionary<TopicPartition, LagTrack> Tracks { get; init; } = ReadOnlyDictionary<TopicPartition, LagTrack>.Empty;
 
-    /// <summary>Oldest first.</summary>
+    /// <summary>The recent joins, oldest first.</summary>
     public IReadOnlyList<ClientJoin> Joins { get; init; } = [];
 
     public long? RebalancingSinceMs { get; init; }
@@ -25,7 +28,7 @@ public sealed record GroupMemory(long WindowMs)
     /// <summary>The members that the current rebalance waits for; empty if that is unknown.</summary>
     public string Awaited { get; init; } = "";
 
-    /// <summary>Threads of one client that start together count once.</summary>
+    /// <summary>Returns the history with a join added. Threads of one client that start together count once.</summary>
     public GroupMemory After(ClientJoin join) =>
         Joins.Any(earlier => earlier.Client == join.Client && join.AtMs - earlier.AtMs < WindowMs / SamplesPerWindow)
             ? this

@@ -9,7 +9,7 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
     public const string HeldKey = "consumption.held";
     public const string ExpectedDelayKey = "consumption.expected.delay.ms";
 
-    /// <summary>The offsets of such a group are the notes of a redrive, which has no consumers.</summary>
+    /// <summary>The name prefix of groups whose offsets store redrive progress. These groups have no consumers.</summary>
     public const string RedrivePrefix = "redrive.";
 
     public bool IsRebalancing { get; init; }
@@ -18,6 +18,7 @@ public sealed record GroupSample(string Group, long AtMs, IReadOnlyList<MemberSa
     public bool IsHeld { get; init; }
     public long ExpectedDelayMs { get; init; }
 
+    /// <summary>Returns whether a group state indicates a rebalance.</summary>
     /// <param name="state">As in ListGroups.</param>
     public static bool IsRebalance(string state) => state is "PreparingRebalance" or "CompletingRebalance" or "Assigning" or "Reconciling";
 }
@@ -42,7 +43,7 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
 
     public Retention Retention { get; init; } = Retention.Forever;
 
-    /// <summary>A failing bucket holds back the records below this offset; 0 for none. Only a coordinator knows that.</summary>
+    /// <summary>The offset below which an object store failure makes records unreadable; 0 for none. Only a coordinator knows it.</summary>
     public long UnreadableEndOffset { get; init; }
 
     public TopicPartition Id => Lag.Partition;
@@ -58,6 +59,7 @@ public sealed record PartitionSample(PartitionLag Lag, long LogStartOffset, long
     /// <summary>A read_committed consumer has to wait for an open transaction here.</summary>
     public bool IsBlocked => !HasReadable && Lag.Records > 0 && LastStableOffset < EndOffset;
 
+    /// <summary>Returns a copy updated from the first unread record.</summary>
     /// <param name="timestampMs">
     /// Of the first committed record that is unread: -1 if it is unknown, and null if there is no such record.
     /// </param>
@@ -80,6 +82,7 @@ public sealed record Retention(long Ms, bool HasSizeLimit)
 
     public static IReadOnlyList<string> Keys { get; } = ["cleanup.policy", "retention.ms", "retention.bytes"];
 
+    /// <summary>Reads the retention from a topic's settings.</summary>
     /// <param name="setting">The value of one of the <see cref="Keys"/>; null if it is unknown.</param>
     public static Retention Of(Func<string, string?> setting)
     {

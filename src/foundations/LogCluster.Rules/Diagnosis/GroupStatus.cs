@@ -9,7 +9,7 @@ public sealed record GroupStatus(GroupSample Sample, Condition Condition, IReadO
 
     public int JoinCount { get; init; }
 
-    /// <summary>The first of those joins, or the start of that rebalance.</summary>
+    /// <summary>The time of the first repeated join by <c>Culprit</c>, or the start of the rebalance that waits for it.</summary>
     public long SinceMs { get; init; }
 
     public bool IsProblem => Condition >= Condition.OpenTransaction;
@@ -54,7 +54,7 @@ public enum Condition
     Unknown,
     Held,
 
-    /// <summary>The first condition that is a problem, although not the group's own.</summary>
+    /// <summary>An open transaction blocks the group. This is the least urgent condition that counts as a problem.</summary>
     OpenTransaction,
     TooSlow,
 
@@ -68,7 +68,7 @@ public enum Condition
     /// <summary>The next record is only in tiered storage, which the leader cannot read.</summary>
     WaitsForBucket,
 
-    /// <summary>Again and again, or without an end.</summary>
+    /// <summary>The group rebalances repeatedly, or a rebalance does not finish.</summary>
     Rebalancing,
 
     /// <summary>Members keep joining, and none gets past one offset.</summary>

@@ -87,6 +87,7 @@ internal sealed record CharacterSet(Func<int, bool> Contains, int Steps = 1)
             3 * (Steps + 1)
         );
 
+    /// <summary>Creates a character class from inclusive ranges.</summary>
     /// <param name="pairs">The first and the last character of each range.</param>
     private static CharacterSet Ranges(string pairs) => Union([.. pairs.Chunk(2).Select(pair => Range(pair[0], pair[1]))]);
 }

@@ -13,7 +13,7 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
 
     public CharacterSet Parse() => reader.Skip("[") ? Brackets() : ClassEscape() ?? Folded(CharacterSet.Of(Character()));
 
-    /// <summary>The next character stands for itself, as it does between <c>\Q</c> and <c>\E</c>.</summary>
+    /// <summary>Parses the next character as a literal, as between <c>\Q</c> and <c>\E</c>.</summary>
     public CharacterSet ParseQuoted() => Folded(CharacterSet.Of(reader.ReadCodePoint()));
 
     private CharacterSet Brackets()
@@ -59,7 +59,10 @@ internal readonly struct CharacterSetParser(PatternReader reader, bool ignoresCa
         return Folded(CharacterSet.Unicode(name) ?? throw reader.Invalid(), isNegated != hasCaret);
     }
 
-    /// <summary>Negates after case folding, so that <c>(?i)[[:^lower:]]</c> rejects both <c>a</c> and <c>A</c>.</summary>
+    /// <summary>
+    /// Applies case folding and optional negation to a class. Negates after case folding, so that <c>(?i)[[:^lower:]]</c> rejects both
+    /// <c>a</c> and <c>A</c>.
+    /// </summary>
     private CharacterSet Folded(CharacterSet set, bool isNegated = false)
     {
         var folded = ignoresCase ? set.IgnoringCase() : set;

@@ -40,12 +40,13 @@ internal sealed class PatternBuilder(int statesMax)
     public PatternPart AnyOf(IReadOnlyList<PatternPart> parts) =>
         parts.Count == 1 ? parts[0] : next => parts.Select(part => part(next)).Aggregate((first, second) => Fork(first, second));
 
-    /// <summary>An empty sequence must create a state too, or <c>((){1000}){1000}</c> would escape the limit.</summary>
+    /// <summary>Concatenates parts. An empty sequence must create a state too, or <c>((){1000}){1000}</c> would escape the limit.</summary>
     public PatternPart Sequence(IReadOnlyList<PatternPart> parts) =>
         parts.Count == 1
             ? parts[0]
             : next => Counted(new PatternState { Next = parts.Reverse().Aggregate(next, (rest, part) => part(rest)) });
 
+    /// <summary>Builds a repetition of a part, from <c>min</c> to <c>max</c> times.</summary>
     /// <param name="max">Null for no limit.</param>
     public PatternPart Repeated(PatternPart part, int min, int? max, bool isLazy) =>
         next =>

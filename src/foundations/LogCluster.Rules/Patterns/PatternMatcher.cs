@@ -12,7 +12,7 @@ public sealed class PatternMatcher
 {
     private const int SavedStatesMax = 250_000;
 
-    /// <summary>Checking a word boundary takes about as long as three other steps.</summary>
+    /// <summary>The step cost of an anchor. Checking a word boundary takes about as long as three other steps.</summary>
     private const int AnchorSteps = 3;
 
     private readonly PatternState _accepting = new();
@@ -43,7 +43,7 @@ public sealed class PatternMatcher
     /// <summary>The matcher has used all its steps. From then on, <see cref="Matches"/> returns false even for a matching text.</summary>
     public bool IsOutOfSteps { get; private set; }
 
-    /// <summary>A caller whose patterns share one limit sets it before each text.</summary>
+    /// <summary>The remaining steps. To share one limit among several patterns, set it before each match.</summary>
     public long StepsLeft { get; set; }
 
     public bool Matches(string text)

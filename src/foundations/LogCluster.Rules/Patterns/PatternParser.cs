@@ -211,7 +211,9 @@ internal sealed class PatternParser(string pattern, bool isPerl)
         return _reader.Skip(")") ? content : throw _reader.Invalid();
     }
 
-    /// <summary>Accepts and ignores the flag U: it makes repetitions lazy, which does not change whether a whole text matches.</summary>
+    /// <summary>
+    /// Parses inline flags. Accepts and ignores the flag U: it makes repetitions lazy, which does not change whether a whole text matches.
+    /// </summary>
     private Flags ReadFlags(bool mayBeEmpty)
     {
         var letters = _reader.Read(_reader.Rest.IndexOfAnyExcept("imsU"));

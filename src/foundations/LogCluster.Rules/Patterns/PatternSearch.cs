@@ -96,7 +96,10 @@ internal sealed class PatternSearch(string text, long stepsMax)
         return Run(start, isBackward, ref visited);
     }
 
-    /// <summary>Unchanged captures keep their identity, so that a loop around an empty group is seen to repeat itself.</summary>
+    /// <summary>
+    /// Saves the current position in a capture slot. Unchanged captures keep their identity, so that a loop around an empty group is seen
+    /// to repeat itself.
+    /// </summary>
     private Cursor Capture(Cursor cursor, int slot)
     {
         if (slot >= cursor.Captures.Length || cursor.Captures[slot] == cursor.Position)
@@ -129,6 +132,7 @@ internal sealed class PatternSearch(string text, long stepsMax)
         return length == 0 ? PatternState.NoCharacter : rune.Value;
     }
 
+    /// <summary>One point of the search: an automaton state, a text position and the captures.</summary>
     /// <param name="Captures">The start and end of each group, up to the last one that a backreference names. Never modified.</param>
     private readonly record struct Cursor(PatternState State, int Position, int[] Captures);
 }

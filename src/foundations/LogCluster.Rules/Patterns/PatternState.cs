@@ -33,6 +33,7 @@ internal sealed class PatternState
 /// <summary>The Perl features that a finite automaton lacks. Only <see cref="PatternSearch"/> runs them.</summary>
 internal abstract record PatternAction
 {
+    /// <summary>A lookahead or lookbehind assertion.</summary>
     /// <param name="Start">For a lookbehind, an automaton that reads the text from right to left.</param>
     public sealed record Lookaround(PatternState Start, bool IsBehind, bool IsNegated) : PatternAction;
 

@@ -23,6 +23,7 @@ internal sealed class AvroParser(WorkBudget workBudget)
     /// <summary>All named types, including those of previously parsed schemas.</summary>
     public IEnumerable<AvroType> Named => _named.Values;
 
+    /// <summary>Parses one schema and returns its root type.</summary>
     /// <param name="isStrict">Whether to also validate defaults and the characters in names.</param>
     public AvroType Parse(JsonElement json, bool isStrict)
     {

@@ -21,6 +21,7 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Work
     /// <summary>The wire tag of Confluent's options.</summary>
     private static ReadOnlySpan<byte> MetaTag => [0x82, 0x44];
 
+    /// <summary>Loads a schema and its imports, and returns its descriptor and top-level messages.</summary>
     /// <param name="isStrict">Whether to apply protoc's rules. Otherwise errors that do not affect records are tolerated.</param>
     public (FileDescriptorProto File, List<ProtoMessage> Messages) Load(string text, bool isStrict)
     {
@@ -109,6 +110,7 @@ internal sealed class ProtoLoader(List<(string Name, string Text)> imports, Work
         }
     }
 
+    /// <summary>Adds a file to the symbol table after loading its imports, and returns its top-level messages.</summary>
     /// <param name="usesMeta">Whether the file may have Confluent's options, which Kafka Connect uses without importing them.</param>
     private List<ProtoMessage> Add(FileDescriptorProto file, bool isStrict, bool usesMeta = false)
     {

@@ -224,6 +224,7 @@ internal sealed class ProtoParser(string text, WorkBudget workBudget)
         return Ended(options);
     }
 
+    /// <summary>Parses a field declaration into the given descriptor.</summary>
     /// <param name="siblings">Gets the type that a map or a group declares.</param>
     private FieldDescriptorProto ReadField(FieldDescriptorProto field, IList<DescriptorProto> siblings)
     {

@@ -20,7 +20,7 @@ namespace LogCluster.Security.Sasl;
 /// </remarks>
 public sealed class AuthenticationThrottle(TimeProvider time)
 {
-    /// <summary>The reason, for the log, of a login that gets no outcome.</summary>
+    /// <summary>The logged reason for an authentication attempt whose result is withheld.</summary>
     public const string Refusal = "Its address has sent too many wrong passwords.";
 
     /// <summary>The message for a throttled client, which is the same for correct and wrong passwords.</summary>
@@ -33,7 +33,7 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     private static readonly TimeSpan Cost = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Burst = 10 * Cost;
 
-    /// <summary>Half of the time that a login has by default.</summary>
+    /// <summary>The maximum delay: half of the default authentication timeout.</summary>
     private static readonly TimeSpan DelayMax = TimeSpan.FromSeconds(5);
 
     private readonly long _startedAt = time.GetTimestamp();
@@ -41,7 +41,9 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     private readonly Dictionary<string, Debt> _debtsForAllNames = new(StringComparer.Ordinal);
     private readonly HashSet<(string Network, string User)> _exempt = [];
 
-    /// <summary>Counts a login, and waits until its client may learn the outcome. False if it must never learn it.</summary>
+    /// <summary>
+    /// Records an authentication attempt, and delays its result if necessary. Returns false if the result must be withheld.
+    /// </summary>
     /// <param name="user">The name that the client gave, whether it exists or not.</param>
     /// <param name="isKnown">Whether a user has that name.</param>
     public async Task<bool> TryWaitAsync(string host, string user, bool isWrong, bool isKnown = true)
@@ -99,7 +101,9 @@ public sealed class AuthenticationThrottle(TimeProvider time)
         return delay;
     }
 
-    /// <summary>With IPv6, a machine chooses the last 64 bits of its address freely.</summary>
+    /// <summary>
+    /// Returns the network by which a host is throttled. With IPv6, a machine chooses the last 64 bits of its address freely.
+    /// </summary>
     private static string NetworkOf(string host) =>
         IPAddress.TryParse(host, out var address) && address is { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false }
             ? Convert.ToHexString(address.GetAddressBytes(), 0, 8)
@@ -109,7 +113,7 @@ public sealed class AuthenticationThrottle(TimeProvider time)
     {
         public TimeSpan PaidAt { get; set; }
 
-        /// <summary>Hashes, because a name may be long, or a password in the wrong field.</summary>
+        /// <summary>The user names, stored as hashes because a name may be long, or a password in the wrong field.</summary>
         public HashSet<int> Names { get; } = [];
     }
 }

@@ -14,7 +14,9 @@ internal sealed class IdentityProvider(string name, Uri address, TlsContext? tru
 {
     private const int ResponseBytesMax = 1 << 20;
 
-    /// <summary>While the first name server is down, the first lookup alone takes five seconds.</summary>
+    /// <summary>
+    /// The timeout for a request to the provider. While the first name server is down, the first lookup alone takes five seconds.
+    /// </summary>
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(10);
 
     public string Name => name;
@@ -61,7 +63,7 @@ internal sealed class IdentityProvider(string name, Uri address, TlsContext? tru
         }
     }
 
-    /// <summary>Java also writes <c>file:/path</c>.</summary>
+    /// <summary>Normalizes a URL in Java's short form, <c>file:/path</c>.</summary>
     private static string WithAuthority(string url) =>
         url.StartsWith("file:/", StringComparison.Ordinal) ? $"file:///{url[5..].TrimStart('/')}" : url;
 }

@@ -13,7 +13,10 @@ public sealed class PlainServer
 
     private readonly Func<string, string, Task<Identity>>? _others;
 
-    /// <summary>Digests have one length, so the time of a comparison tells nothing about a password (CVE-2021-38153).</summary>
+    /// <summary>
+    /// The password digests by user name. Digests have one length, so the time of a comparison tells nothing about a password
+    /// (CVE-2021-38153).
+    /// </summary>
     private readonly Dictionary<string, byte[]> _digests;
 
     public PlainServer(SecuritySettings settings, Func<string, string, Task<Identity>>? identifyScramUser = null)

@@ -15,7 +15,7 @@ public static class RabbitHashes
     /// <summary>A hash that fits no password.</summary>
     public static byte[] OfNoPassword() => RandomBytes(SaltBytes + ScramMechanism.Sha256.HashBytes);
 
-    /// <summary>For salts, and for secrets that fit no password.</summary>
+    /// <summary>Generates random bytes for salts, and for secrets that match no password.</summary>
     public static byte[] RandomBytes(int count)
     {
         OpenSsl.Require();
@@ -26,10 +26,10 @@ public static class RabbitHashes
     public static string? AlgorithmOf(byte[] hash) =>
         MechanismOf(hash) is { } mechanism ? $"rabbit_password_hashing_sha{8 * mechanism.HashBytes}" : null;
 
-    /// <summary>In hexadecimal. It tells hashes apart, and does not help to guess a password.</summary>
+    /// <summary>Returns the salt of a hash in hexadecimal. It distinguishes hashes without helping to guess the password.</summary>
     public static string SaltOf(byte[] hash) => Convert.ToHexStringLower(hash, 0, SaltBytes);
 
-    /// <summary>As in RabbitMQ, an empty password fits no hash.</summary>
+    /// <summary>Returns whether a password matches a hash. As in RabbitMQ, an empty password never matches.</summary>
     public static bool Fits(byte[] hash, string password) =>
         password.Length > 0
         && MechanismOf(hash) is { } mechanism

@@ -44,6 +44,7 @@ public sealed class SaslLogin : ILogin
         _converse = ConversationOf(scram, user, password, isToken);
     }
 
+    /// <summary>Configures authentication with a user name and a password.</summary>
     /// <param name="mechanism">PLAIN, or one of SCRAM.</param>
     public SaslLogin(string mechanism, string user, string password) =>
         (Mechanism, Account, _converse) = (
@@ -52,6 +53,7 @@ public sealed class SaslLogin : ILogin
             ConversationOf(ScramMechanism.Find(mechanism), user, password, isToken: false)
         );
 
+    /// <summary>Configures authentication with an OAuth bearer token.</summary>
     /// <param name="token">Returns the current token for OAUTHBEARER.</param>
     public SaslLogin(Func<string> token) =>
         (Mechanism, _converse) = (SaslNames.OAuthBearer, exchange => OAuthClient.ShowAsync(exchange, token()));
@@ -64,7 +66,7 @@ public sealed class SaslLogin : ILogin
     /// <summary>The user and the password; null for a login with a token.</summary>
     public (string User, string Password)? Account { get; }
 
-    /// <summary>Learns why a login was refused.</summary>
+    /// <summary>Called with the reason when authentication is rejected.</summary>
     public Action<string>? Refused { get; init; }
 
     public async Task<TimeSpan?> RunAsync(ILoginCalls connection)

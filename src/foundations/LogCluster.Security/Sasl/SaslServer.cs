@@ -84,7 +84,9 @@ public sealed class SaslServer
         }
     }
 
-    /// <summary>Strimzi's plugin and Kafka's validator of unsigned tokens take their rules from JAAS options.</summary>
+    /// <summary>
+    /// Rejects the JAAS options that configure token validation for Strimzi's plugin or Kafka's unsigned token validator.
+    /// </summary>
     private static void RefuseForeignTokenRules(SecuritySettings settings)
     {
         foreach (var option in JaasOptions.Of(settings).Keys)
@@ -95,5 +97,6 @@ public sealed class SaslServer
     }
 }
 
+/// <summary>An enabled SASL mechanism, with the handler for its first message and its maximum session lifetime.</summary>
 /// <param name="SessionMax">Zero or less for no limit.</param>
 internal sealed record SaslOffer(string Name, SaslResponder First, TimeSpan SessionMax);

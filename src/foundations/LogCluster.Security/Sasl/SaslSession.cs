@@ -9,9 +9,9 @@ using LogCluster.Protocol;
 namespace LogCluster.Security.Sasl;
 
 /// <summary>
-/// The logins of one accepted connection, as frames in and frames out. It awaits a handshake, then messages, and then lets requests pass
-/// until the session ends. If the session can expire, the same user may re-authenticate (KIP-368). After version 0 of the
-/// handshake the messages are bare frames. Not thread-safe, and unusable after a refusal.
+/// Runs the server side of SASL for one connection. It awaits a handshake, then messages, and then lets requests pass until the session
+/// ends. If the session can expire, the same user may re-authenticate (KIP-368). After version 0 of the handshake the messages are bare
+/// frames. Not thread-safe, and unusable after a refusal.
 /// </summary>
 /// <param name="host">The address of the client.</param>
 public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesses, string host, TimeProvider time)
@@ -153,7 +153,7 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         }
     }
 
-    /// <summary>Returns the length of the session in ms; 0 for no limit.</summary>
+    /// <summary>Starts an authenticated session, and returns its lifetime in milliseconds; 0 for no limit.</summary>
     private long Begin(Identity identity, TimeSpan sessionMax)
     {
         if (Identity is not null && Identity.Principal != identity.Principal)
@@ -168,7 +168,9 @@ public sealed class SaslSession(SaslServer server, AuthenticationThrottle guesse
         return int.CreateSaturating(Math.Ceiling(lifetime?.TotalMilliseconds ?? 0));
     }
 
-    /// <summary>Sends no response: clients retry after a closed connection, but give up after a failed authentication.</summary>
+    /// <summary>
+    /// Closes a throttled connection without a response. Clients retry after a disconnect, but not after failed authentication.
+    /// </summary>
     private GuardReply TurnAway(string? knownUser)
     {
         RefusedUser = knownUser;

@@ -34,7 +34,7 @@ public static class SaslNames
     internal static InvalidDataException Unsupported(string key, string mechanism) =>
         new($"{key} specifies {mechanism}, which is not supported; valid values are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.");
 
-    /// <summary>A user in a message (RFC 5801, section 4).</summary>
+    /// <summary>Escapes a user name for a SASL message (RFC 5801, section 4).</summary>
     internal static string Escape(string user) =>
         user.Replace("=", "=3D", StringComparison.Ordinal).Replace(",", "=2C", StringComparison.Ordinal);
 
@@ -44,7 +44,7 @@ public static class SaslNames
         return Escape(user) == text ? user : throw Malformed();
     }
 
-    /// <summary>A client must not act as another user (CVE-2017-12610).</summary>
+    /// <summary>Rejects an authorization id that names another user (CVE-2017-12610).</summary>
     internal static void RefuseImpersonation(string authorizationId, string own)
     {
         if (authorizationId.Length > 0 && authorizationId != own)
@@ -53,7 +53,9 @@ public static class SaslNames
 
     internal static LoginException Malformed() => new("A SASL message is malformed.");
 
-    /// <summary>An unknown name stays out of the log: it may be a password in the wrong field.</summary>
+    /// <summary>
+    /// Creates the exception for invalid credentials. An unknown name stays out of the log: it may be a password in the wrong field.
+    /// </summary>
     public static LoginException WrongPassword(string user, bool isKnown) =>
         new(isKnown ? $"The password of {user} is wrong." : "The user or token is unknown.") { Guess = (user, isKnown) };
 }

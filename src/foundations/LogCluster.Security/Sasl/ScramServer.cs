@@ -18,10 +18,14 @@ public interface IScramAccounts
 /// <summary>The server's side of SCRAM (RFC 5802), without channel binding, as in Kafka. Thread-safe.</summary>
 public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts accounts)
 {
-    /// <summary>Real messages have some hundred characters. The first one stays in memory until the second arrives.</summary>
+    /// <summary>
+    /// The maximum message length. Real messages have a few hundred characters, and the first stays in memory until the second arrives.
+    /// </summary>
     private const int MessageLengthMax = 4_096;
 
-    /// <summary>One for all listeners, as a real user has the same salt on all.</summary>
+    /// <summary>
+    /// The key that derives salts for unknown users. All listeners share it, because a real user's salt is the same everywhere.
+    /// </summary>
     private static readonly byte[] DecoyKey = RandomNumberGenerator.GetBytes(32);
 
     /// <summary>Hashes the password with a fresh salt.</summary>
@@ -86,7 +90,10 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         return new($"v={Convert.ToBase64String(mechanism.Hmac(begun.Credential.ServerKey, transcript))}", begun.Identity);
     }
 
-    /// <summary>A client may hold back its last message until its password has been changed or deleted.</summary>
+    /// <summary>
+    /// Returns whether the credential that started the exchange is still valid. A client may hold back its last message until its password
+    /// has been changed or deleted.
+    /// </summary>
     private bool IsCurrent(PendingLogin begun, Identity identity) =>
         identity.IsTokenAuthenticated
             ? accounts.FindToken(begun.User) is not null
@@ -107,7 +114,7 @@ public sealed class ScramServer(ScramMechanism mechanism, IScramAccounts account
         return (isToken ? DecoyWith(RandomNumberGenerator.GetBytes(32)) : DecoyFor(name), null);
     }
 
-    /// <summary>An unknown user fails at the same step as a wrong password.</summary>
+    /// <summary>Creates a fake credential, so that an unknown user fails at the same step as a wrong password.</summary>
     private ScramCredential DecoyFor(string name) =>
         DecoyWith(HMACSHA256.HashData(DecoyKey, Encoding.UTF8.GetBytes($"{mechanism.Name},{name}")));
 

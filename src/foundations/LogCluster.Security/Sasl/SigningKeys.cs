@@ -9,7 +9,7 @@ namespace LogCluster.Security.Sasl;
 /// </summary>
 internal sealed class SigningKeys(IdentityProvider provider, TimeSpan ageMax, TimeProvider time)
 {
-    /// <summary>Strangers can invent keys, and must not flood the provider that way.</summary>
+    /// <summary>The minimum time between key downloads, so that attackers cannot flood the provider by inventing key ids.</summary>
     private static readonly TimeSpan PauseMin = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();

@@ -21,7 +21,7 @@ internal sealed class TokenCheck(SigningKeys keys, string issuer, string[] audie
 
     public TimeSpan ClockSkew => _rules.ClockSkew;
 
-    /// <summary>Returns the parsed token. Throws <see cref="LoginException"/>.</summary>
+    /// <summary>Validates a token and returns it parsed. Throws <see cref="LoginException"/>.</summary>
     public async Task<JsonWebToken> RequireValidAsync(string text)
     {
         var (token, keyId) = await LoginThreads.RunAsync(() => Parse(text));

@@ -9,7 +9,7 @@ internal static partial class JaasOptions
 {
     public const string Key = "sasl.jaas.config";
 
-    /// <summary>Begins the options that are the users of PLAIN.</summary>
+    /// <summary>The prefix of the options that define PLAIN users.</summary>
     public const string UserPrefix = "user_";
 
     private const string PlainModule = "org.apache.kafka.common.security.plain.PlainLoginModule";

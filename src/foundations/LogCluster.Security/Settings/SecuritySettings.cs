@@ -74,7 +74,7 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     /// <summary>Returns the value of a key; null if it has none, or an empty one.</summary>
     public string? Text(string key) => Raw(key) is { Length: > 0 } value ? value : null;
 
-    /// <summary>Keeps an empty value, which turns some checks off.</summary>
+    /// <summary>Returns a setting's value even if it is empty, because an empty value disables some checks.</summary>
     public string? Raw(string key) => Prefixed(key) ?? find(key);
 
     /// <summary>The value that was set for this listener alone.</summary>
@@ -85,12 +85,12 @@ public sealed class SecuritySettings(Func<string, string?> find, params string[]
     public string[] List(string key) =>
         (Text(key) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
-    /// <summary>Returns the number of a node's key. The node has checked it, and has a default.</summary>
+    /// <summary>Returns a numeric node setting, which the node has already validated or defaulted.</summary>
     private int Number(string key) => int.CreateSaturating(long.Parse(Required(key), CultureInfo.InvariantCulture));
 
     private TimeSpan Milliseconds(string key) => TimeSpan.FromMilliseconds(Number(key));
 
-    /// <summary>A plugin may be all that keeps somebody out, so it must not be ignored.</summary>
+    /// <summary>Rejects settings that name unsupported Java plugins. Ignoring a plugin could remove the only access control.</summary>
     public void RefuseJavaClasses()
     {
         foreach (var key in ClassKeys)

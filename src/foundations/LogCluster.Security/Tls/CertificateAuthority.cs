@@ -13,12 +13,14 @@ public sealed class CertificateAuthority : IDisposable
     /// </summary>
     public const string NodeSubject = "CN=logcluster-node";
 
-    /// <summary>Apple's systems reject a certificate of a server that is valid for more than 825 days.</summary>
+    /// <summary>
+    /// The validity of a node certificate. Apple's systems reject a certificate of a server that is valid for more than 825 days.
+    /// </summary>
     private const int NodeDays = 820;
 
     private const int AuthorityDays = 3_650;
 
-    /// <summary>The clocks of other machines may be behind.</summary>
+    /// <summary>The start of the validity period, backdated because other machines' clocks may be behind.</summary>
     private readonly DateTimeOffset _validFrom = TimeProvider.System.GetUtcNow().AddDays(-1);
     private readonly X509Certificate2 _authority;
 

@@ -24,7 +24,7 @@ internal sealed class PeerCheck(X509Certificate2Collection? trusted, bool isOfSe
     /// <summary>One sentence; null unless the peer was refused.</summary>
     public string? Fault { get; private set; }
 
-    /// <summary>Downloads nothing: the addresses would be those of a stranger.</summary>
+    /// <summary>Creates the chain validation policy. Downloads are disabled, because an untrusted peer would choose the URLs.</summary>
     public X509ChainPolicy CreatePolicy()
     {
         var policy = new X509ChainPolicy

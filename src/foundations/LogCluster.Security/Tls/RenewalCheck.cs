@@ -4,18 +4,21 @@ using System.Security.Cryptography.X509Certificates;
 namespace LogCluster.Security.Tls;
 
 /// <summary>
-/// Keeps changed stores from breaking what works: they must pass each test that the stores in force pass. A test that those fail does not
-/// count, since the peers evidently do without it. Immutable.
+/// Validates reloaded key and trust stores: they must pass every test that the current stores pass. Tests that the current stores fail are
+/// skipped, because peers evidently do not require them. Immutable.
 /// </summary>
 /// <param name="Host">The advertised host of the listener; null if it has none.</param>
 /// <param name="ServesNodes">Other nodes, which probably have the same trust store, connect to this listener.</param>
 /// <param name="LogsInToNodes">They also ask this node for its certificate.</param>
 public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false, bool LogsInToNodes = false)
 {
-    /// <summary>At its usual security level, 2, OpenSSL fails every handshake with a shorter key, or with a weak signature.</summary>
+    /// <summary>
+    /// The minimum RSA key size. At its usual security level, 2, OpenSSL fails every handshake with a shorter key, or with a weak
+    /// signature.
+    /// </summary>
     private const int RsaBitsMin = 2048;
 
-    /// <summary>Throws <see cref="InvalidDataException"/> with one plain sentence if the current stores should stay.</summary>
+    /// <summary>Validates new stores, and throws <see cref="InvalidDataException"/> if they must not replace the current stores.</summary>
     internal void Check(TlsMaterial current, TlsMaterial next, DateTimeOffset now)
     {
         if (current.Chain is not [var working, ..])
@@ -61,7 +64,10 @@ public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false,
         return key?.KeySize < RsaBitsMin;
     }
 
-    /// <summary>RSA with MD5 or SHA-1, and ECDSA with SHA-1 (RFC 3279). The signature of a root does not matter.</summary>
+    /// <summary>
+    /// Returns whether a certificate is signed using RSA with MD5 or SHA-1, or ECDSA with SHA-1 (RFC 3279). The signature of a root does
+    /// not matter.
+    /// </summary>
     private static bool HasWeakSignature(X509Certificate2 certificate) =>
         certificate.Subject != certificate.Issuer
         && certificate.SignatureAlgorithm.Value is "1.2.840.113549.1.1.4" or "1.2.840.113549.1.1.5" or "1.2.840.10045.4.1";
@@ -69,6 +75,7 @@ public sealed record RenewalCheck(string? Host = null, bool ServesNodes = false,
     private static IEnumerable<string> NamesOf(X509Certificate2 certificate) =>
         PeerCheck.HostsOf(certificate).DefaultIfEmpty(certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false));
 
+    /// <summary>Returns whether a certificate is valid for a host name.</summary>
     /// <param name="host">May be a wildcard, which only the same wildcard matches.</param>
     private static bool IsFor(X509Certificate2 certificate, string host) =>
         NamesOf(certificate).Contains(host, StringComparer.OrdinalIgnoreCase)

@@ -10,7 +10,7 @@ namespace LogCluster.Security.Tls;
 /// <param name="isBetweenNodes">Every peer must be a node; otherwise only one that has the subject of the nodes.</param>
 public sealed class SharedNodeKey(Func<TlsContext> ofNodes, bool isBetweenNodes)
 {
-    /// <summary>The end of a sentence about the certificate; null if it is accepted.</summary>
+    /// <summary>Returns why a peer's certificate is rejected, as a clause; null if it is accepted.</summary>
     internal string? FaultOf(X509Certificate2 shown)
     {
         var own = ofNodes().Certificate;

@@ -24,7 +24,9 @@ public sealed class TlsContext
     private CertificateStores _stores;
     private TlsMaterial _material;
 
-    /// <summary>The content of the stores while <see cref="Renewal"/> refuses it. It may only be early, so it is judged again.</summary>
+    /// <summary>
+    /// The reloaded stores that <see cref="Renewal"/> has rejected. They are checked again, because they may become valid later.
+    /// </summary>
     private TlsMaterial? _candidate;
     private string? _fault;
     private long _readAt;
@@ -52,13 +54,13 @@ public sealed class TlsContext
         _material = TlsMaterial.Of(_stores);
     }
 
-    /// <summary>Learns of each change of the stores: null if it is in force, otherwise why not.</summary>
+    /// <summary>Called after each change of the stores, with null if the change was applied, or else the rejection reason.</summary>
     public Action<string?>? Reloaded { get; init; }
 
     /// <summary>Decides whether changed stores replace those in force.</summary>
     public RenewalCheck Renewal { get; init; } = new();
 
-    /// <summary>Null if the authority alone vouches for nodes.</summary>
+    /// <summary>The shared key that identifies nodes; null if the certificate authority alone vouches for them.</summary>
     public SharedNodeKey? NodeKey { get; init; }
 
     internal X509Certificate2? Certificate => Refresh().Own?.TargetCertificate;
@@ -68,7 +70,7 @@ public sealed class TlsContext
 
     public bool HasTrustStore => _material.Trusted is not null;
 
-    /// <summary>The client's side. To run it throws <see cref="LoginException"/>.</summary>
+    /// <summary>Creates the client side of a TLS handshake. Running it throws <see cref="LoginException"/> on failure.</summary>
     public TlsHandshake HandshakeWith(PeerAddress server)
     {
         var isAboutCertificate = false;
@@ -78,6 +80,7 @@ public sealed class TlsContext
         };
     }
 
+    /// <summary>Performs the client side of a TLS handshake.</summary>
     /// <param name="onCertificateMatters">Called if this client has a certificate, or the server asks for one.</param>
     private async Task ConnectAsync(SslStream stream, PeerAddress server, Action onCertificateMatters)
     {
@@ -143,7 +146,9 @@ public sealed class TlsContext
             var text => $"The TLS handshake failed ({text}).",
         };
 
-    /// <summary>The parser of a malformed hello throws more than the documented type.</summary>
+    /// <summary>
+    /// Returns whether an exception means a failed handshake. The parser of a malformed hello throws more than the documented type.
+    /// </summary>
     private static bool IsRefusal(Exception e) =>
         e is AuthenticationException or CryptographicException or ArgumentException or IndexOutOfRangeException or NotSupportedException;
 
@@ -214,7 +219,7 @@ public sealed class TlsContext
             names.Length == 0 || names.Contains(name, StringComparer.Ordinal) ? protocol : SslProtocols.None;
     }
 
-    /// <summary>The numbers of the suites of TLS 1.3 begin with 0x13 (RFC 8446, B.4).</summary>
+    /// <summary>Returns the TLS version of a cipher suite. The numbers of the suites of TLS 1.3 begin with 0x13 (RFC 8446, B.4).</summary>
     private static string VersionOf(TlsCipherSuite suite) => (int)suite >> 8 == 0x13 ? "TLSv1.3" : "TLSv1.2";
 
     private static TlsCipherSuite SuiteOf(string name) =>

@@ -166,6 +166,6 @@ public enum AmqpFieldType
     /// <summary>A number in the <c>limits</c> object of the resource.</summary>
     Limit,
 
-    /// <summary>It can be set, but is never listed.</summary>
+    /// <summary>A password, which can be set but is never listed.</summary>
     Password,
 }

@@ -16,13 +16,13 @@ public sealed class ManagementClient(Cluster cluster)
 {
     public const string DefaultHost = "/";
 
-    /// <summary>A node takes twice as much, which leaves room for Base64 and the properties.</summary>
+    /// <summary>The maximum message body size. A node accepts twice as much, which leaves room for Base64 and the properties.</summary>
     private const int BodyBytesMax = 1 << 20;
 
     public Task<List<AmqpConnectionRow>> ConnectionsAsync(string? host = null) =>
         ListAsync(ConnectionOf, host is null ? ["connections"] : ["vhosts", host, "connections"]);
 
-    /// <summary>Omits the standard exchanges of a virtual host while nothing is bound to them.</summary>
+    /// <summary>Lists the exchanges, except for standard exchanges without bindings.</summary>
     public async Task<List<AmqpExchangeRow>> ExchangesAsync()
     {
         var bindings = (await BindingsAsync(host: null)).ToLookup(binding => (binding.Vhost, binding.Source));
@@ -52,7 +52,7 @@ public sealed class ManagementClient(Cluster cluster)
     /// <summary>Where all durable queues are stored. Empty if the cluster cannot say so at once.</summary>
     public async Task<List<AmqpQueueStorage>> StorageAsync() => (await StorageWithHiddenAsync()).FindAll(queue => !queue.IsHidden);
 
-    /// <summary>The same with the queues in which delayed exchanges keep their due messages.</summary>
+    /// <summary>Lists the storage of all durable queues, including the hidden queues for the due messages of delayed exchanges.</summary>
     internal Task<List<AmqpQueueStorage>> StorageWithHiddenAsync() => TryListStorageAsync("queue-names");
 
     /// <summary>Whether the caller has RabbitMQ's tags and permissions, and no other permission. False if the cluster cannot say.</summary>
@@ -82,11 +82,11 @@ public sealed class ManagementClient(Cluster cluster)
 
     internal Task<List<AmqpQueueRow>> QueuesAsync(string? host) => ListAsync(QueueOf, "queues", host);
 
-    /// <summary>Null if there is no such queue, or the caller may not see it.</summary>
+    /// <summary>Returns a queue by name; null if it does not exist or the caller may not see it.</summary>
     internal async Task<AmqpQueueRow?> FindQueueAsync(string host, string name) =>
         await GetAsync("queues", host, name) is { } row ? QueueOf(row) : null;
 
-    /// <summary>Omits the binding that each queue has to the default exchange.</summary>
+    /// <summary>Lists bindings, except for each queue's implicit binding to the default exchange.</summary>
     internal async Task<List<AmqpBindingRow>> BindingsAsync(string? host, string? queue = null) =>
         (await ListAsync(BindingOf, queue is null ? ["bindings", host] : ["queues", host, queue, "bindings"])).FindAll(row =>
             row.Source.Length > 0
@@ -239,7 +239,7 @@ public sealed class ManagementClient(Cluster cluster)
         return (status, json.IsEmpty ? null : JsonNode.Parse(json.Span));
     }
 
-    /// <summary>RabbitMQ has status 401 for a missing permission.</summary>
+    /// <summary>Converts an error response to an exception. RabbitMQ uses status 401 for a missing permission.</summary>
     private static AdminException RefusalOf(int status, JsonNode? json) =>
         new($"AMQP: {Explain($"{json?["reason"]}")}.", status == 503 ? AdminFault.QueuesUnavailable : AdminFault.Other)
         {
@@ -284,7 +284,7 @@ public sealed class ManagementClient(Cluster cluster)
     private async Task<List<T>> ListAsync<T>(Func<JsonNode, T> read, params string?[] path) =>
         [.. (await GetAsync(path))?.AsArray().Select(row => read(row!)) ?? []];
 
-    /// <summary>Null if there is no such thing.</summary>
+    /// <summary>Reads a management API resource; null if it does not exist.</summary>
     internal async Task<JsonNode?> GetAsync(params string?[] path) =>
         await ReadAsync(path) switch
         {
@@ -296,7 +296,7 @@ public sealed class ManagementClient(Cluster cluster)
     private async Task<(int Status, JsonNode? Json)> ReadAsync(params string?[] path) =>
         ResultOf(await cluster.CallAnyAsync(RpcCalls.ReadAmqp, new() { Method = "GET", Target = PathOf(path) }));
 
-    /// <summary>It tries no second broker, because the first one may have made the change.</summary>
+    /// <summary>Sends a change request. It never retries on another broker, because the first broker may have applied the change.</summary>
     internal async Task<JsonNode?> ChangeAsync(string method, string[] path, JsonObject? body = null)
     {
         var broker = await cluster.AnyAsync();
@@ -348,7 +348,7 @@ internal sealed record AmqpQueueRow(string Vhost, string Name, string? Topic, st
     /// <summary>Whether the queue is temporary, and had no room for its last message.</summary>
     public bool IsFull { get; init; }
 
-    /// <summary>Empty in a list of queues.</summary>
+    /// <summary>The queue's consumers; empty in a queue listing.</summary>
     public required QueueConsumer[] Consumers { get; init; }
 }
 
@@ -361,7 +361,7 @@ public sealed record SubscriptionRow(string Topic, string Name, string ClientId,
 /// <summary>The most ready messages that a queue keeps, and the most bytes of their bodies. Null is no limit.</summary>
 internal readonly record struct LengthLimit(long? Count, long? Bytes);
 
-/// <summary>The messages of a queue, and its rates a second. Null is unknown: a queue that is down has no figures.</summary>
+/// <summary>The message counts and throughput of a queue. Null is unknown: a queue that is down has no figures.</summary>
 public sealed record QueueFigures(long? Ready, long? Unacknowledged, int? Consumers)
 {
     public double? PublishRate { get; init; }
@@ -376,10 +376,10 @@ public sealed record QueueFigures(long? Ready, long? Unacknowledged, int? Consum
 /// <summary>A consumer of AMQP with its tag and user, or a member of a share group with its id and client.</summary>
 public sealed record QueueConsumer(string Id, string Client)
 {
-    /// <summary>Null for a member.</summary>
+    /// <summary>The AMQP connection name; null for a share group member.</summary>
     public string? Connection { get; init; }
 
-    /// <summary>0 for no limit, and null for a member.</summary>
+    /// <summary>The prefetch count; 0 for no limit, and null for a share group member.</summary>
     public int? Prefetch { get; init; }
 
     public bool Acknowledges { get; init; } = true;
@@ -400,7 +400,7 @@ public sealed record AmqpExchangeRow(string Vhost, string Name, string Type, str
 
 public sealed record AmqpBindingRow(string Vhost, string Source, string Key, string Target, bool IsToQueue, string[] Arguments)
 {
-    /// <summary>Its maker has lost a permission, so it routes nothing.</summary>
+    /// <summary>Whether the binding routes nothing because its creator has lost a permission.</summary>
     public bool IsDead { get; init; }
 }
 

@@ -13,7 +13,7 @@ public static class MessageHead
 {
     public const string Header = AmqpMessage.HeadHeader;
 
-    /// <summary>Deeper tables appear as bytes, because readers of JSON limit its depth.</summary>
+    /// <summary>The maximum nesting depth of the JSON. Deeper tables appear as bytes, because readers of JSON limit its depth.</summary>
     private const int DepthMax = 16;
 
     private static readonly JsonSerializerOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -98,7 +98,7 @@ public static class MessageHead
     private static JsonNode NumberOf(double value) =>
         double.IsFinite(value) ? (JsonNode)value : (JsonNode)value.ToString(CultureInfo.InvariantCulture);
 
-    /// <summary>Some clients send milliseconds. Those stay a number.</summary>
+    /// <summary>Converts a timestamp in seconds to JSON. Values that clients sent in milliseconds remain numbers.</summary>
     private static JsonNode TimeOf(long seconds) =>
         seconds >= 0 && seconds <= DateTimeOffset.MaxValue.ToUnixTimeSeconds()
             ? (JsonNode)$"{DateTimeOffset.FromUnixTimeSeconds(seconds):s}Z"

@@ -12,7 +12,7 @@ public sealed class BackupClient(Cluster cluster)
 {
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>One attempt, for a caller that has other things to show. Null if the cluster does not say.</summary>
+    /// <summary>Requests the backup status once, without retries. Returns null if it is unavailable.</summary>
     public async Task<BackupResponse.BackupStatus?> TryDescribeAsync()
     {
         var (status, _) = await cluster.WithGapsAsync(async () =>
@@ -102,7 +102,7 @@ public sealed class BackupClient(Cluster cluster)
             ? "it is off"
             : status.Topics.Select(topic => topic.Problem).Prepend(status.Problem).FirstOrDefault(problem => problem.Length > 0);
 
-    /// <summary>By the clock of the cluster; null for the time -1.</summary>
+    /// <summary>Returns the age of a timestamp by the cluster's clock; null for -1.</summary>
     public static double? AgeSecondsOf(BackupResponse.BackupStatus status, long timeMs) =>
         timeMs < 0 ? null : Math.Max(0, status.WallClockMs - timeMs) / 1000.0;
 

@@ -72,7 +72,10 @@ public sealed class ConfigClient(Cluster cluster)
         return values;
     }
 
-    /// <summary>For whom the cluster uses the topics that exchanges or groups name. Empty without an authorizer, and on Kafka.</summary>
+    /// <summary>
+    /// Returns the users on whose behalf the cluster accesses the topics that exchanges or groups name. Empty without an authorizer, and on
+    /// Kafka.
+    /// </summary>
     internal async Task<List<(ResourceName Work, List<DescribeConfigsResponse.Ownership> Owners)>> ReadOwnersAsync(
         IEnumerable<ResourceName> resources
     )

@@ -26,7 +26,7 @@ public enum AdminFault
     MovesUnfinished,
     MoveTargetLost,
 
-    /// <summary>The group has members, and the cluster could hold it.</summary>
+    /// <summary>The group has active members, but the cluster supports pausing it.</summary>
     GroupNotHeld,
 
     /// <summary>A group that is to be paused reads a partition that has records and no commit.</summary>
@@ -50,7 +50,7 @@ public enum AdminFault
     QueueUnknown,
     QueuesUnavailable,
 
-    /// <summary>Queues of several virtual hosts, or a share group too, have one name.</summary>
+    /// <summary>The name matches queues in several virtual hosts, or both a queue and a share group.</summary>
     QueueAmbiguous,
 
     /// <summary>The input is wrong in any state of the cluster.</summary>

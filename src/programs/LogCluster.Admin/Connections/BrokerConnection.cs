@@ -106,7 +106,10 @@ public sealed class BrokerConnection : IDisposable
         return _wasServed || _access.Dialer.Login is not null ? response : ExplainRefusalAsync(response);
     }
 
-    /// <summary>A listener with SASL closes the connection of a client without it, and says why only if it is asked.</summary>
+    /// <summary>
+    /// Awaits the first response, and explains a disconnect caused by missing SASL authentication. A listener gives the reason only on
+    /// request.
+    /// </summary>
     private async Task<T> ExplainRefusalAsync<T>(Task<T> firstResponse)
     {
         var sentAt = _access.Time.GetTimestamp();

@@ -20,14 +20,15 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// Controllers elect a leader within a second or two; a majority that is gone does not come back while a caller waits.
+    /// How long a read waits for an active controller. Controllers elect a leader within a second or two; a majority that is gone does not
+    /// come back while a caller waits.
     /// </summary>
     private static readonly TimeSpan QuorumTimeout = TimeSpan.FromSeconds(3);
 
-    /// <summary>How long no controller is expected after a request in vain. Several checks of one caller would each wait for it.</summary>
+    /// <summary>How long a failed controller lookup is remembered, so that consecutive checks do not each wait for the timeout.</summary>
     private static readonly TimeSpan QuorumMemory = TimeSpan.FromSeconds(3);
 
-    /// <summary>A change may wait longer, so that it survives an election on a busy machine.</summary>
+    /// <summary>How long a change waits for an active controller, which allows for an election on a busy machine.</summary>
     private static readonly TimeSpan ChangeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly Dictionary<(string Address, NodeId? Broker), Task<BrokerConnection>> _connections = [];
@@ -320,7 +321,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         return silent.Select(probe => probe.Broker.Id.Value).ToHashSet();
     }
 
-    /// <summary>A silent broker may be the one that has just named its address, or that address may lead to another cluster.</summary>
+    /// <summary>Records whether a broker is unreachable because its advertised address is wrong or leads to another cluster.</summary>
     private async Task NoteWrongAddressAsync(BrokerInfo silent, Exception fault)
     {
         if (_any is { IsBroken: false, Versions.IsGateway: false } any && silent.Id != access.LocalBroker)
@@ -351,6 +352,7 @@ public sealed class Cluster(ClusterAccess access, Action<string>? onWait = null)
         }
     }
 
+    /// <summary>Returns a connection to an address, and opens one if necessary.</summary>
     /// <param name="broker">Null for the connection that asks for metadata.</param>
     private async Task<BrokerConnection> ConnectAsync(PeerAddress address, NodeId? broker)
     {

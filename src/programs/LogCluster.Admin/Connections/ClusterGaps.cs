@@ -41,7 +41,7 @@ public enum OfflineKind
     /// <summary>The positions of the named share group in some of its partitions.</summary>
     Queue,
 
-    /// <summary>Which dead letters of the named topic were sent back.</summary>
+    /// <summary>The redrive progress of the named dead-letter topic.</summary>
     Redrives,
 
     /// <summary>The named group, whose coordinator runs but does not serve its type.</summary>

@@ -5,13 +5,13 @@ namespace LogCluster.Admin.Connections;
 /// <summary>Sends requests to the coordinator of a group or transaction, and retries while it moves or is being loaded.</summary>
 public sealed class CoordinatorCalls(Cluster cluster)
 {
-    /// <summary>While there is no response, the client looks this often whether the coordinator can store anything.</summary>
+    /// <summary>The interval at which a waiting client checks whether the coordinator can commit writes.</summary>
     private static readonly TimeSpan StorageTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>The first version that looks up several keys at once.</summary>
     private const short BatchedVersion = 4;
 
-    /// <summary>Keeps a response with the members or offsets of these groups at some megabytes.</summary>
+    /// <summary>The maximum number of groups per request, which limits a response to a few megabytes.</summary>
     private const int GroupsPerRequest = 1000;
 
     public Task<(ErrorCode Error, T? Result)> CallAsync<T>(string group, Func<BrokerConnection, Task<(ErrorCode Error, T? Result)>> call) =>
@@ -130,7 +130,7 @@ public sealed class CoordinatorCalls(Cluster cluster)
         return error == ErrorCode.CoordinatorNotAvailable && await FindLostAsync(CoordinatorKind.Group, group) is { HasLeader: false };
     }
 
-    /// <summary>The brokers to ask for all groups or transactions. None has those of an offline partition, so that is a gap.</summary>
+    /// <summary>Returns the brokers to query for all groups or transactions, and records offline coordinator partitions as gaps.</summary>
     public async Task<IEnumerable<BrokerInfo>> ListBrokersAsync(CoordinatorKind kind)
     {
         // To name the internal topic would be a denial in the audit log for each user who may not see it.

@@ -8,7 +8,10 @@ public static class ErrorNames
         string.Concat(code.ToString().Select((letter, at) => at > 0 && char.IsUpper(letter) ? $"_{letter}" : $"{letter}"))
             .ToUpperInvariant();
 
-    /// <summary>The authorizer refused. The broker's message then adds nothing, and Kafka's may repeat the whole request.</summary>
+    /// <summary>
+    /// Returns whether the error is an authorization failure. The broker's message then adds nothing, and Kafka's may repeat the whole
+    /// request.
+    /// </summary>
     public static bool IsDenial(this ErrorCode code) =>
         code
             is ErrorCode.TopicAuthorizationFailed

@@ -70,7 +70,7 @@ public sealed class LeaderCalls(Cluster cluster)
         return [];
     }
 
-    /// <summary>The leader will not respond, however long a caller waits.</summary>
+    /// <summary>Returns whether a wrong advertised address makes a leader unreachable, so that retries cannot help.</summary>
     private bool HasWrongAddress(IReadOnlyList<(TopicPartition Partition, ErrorCode Error)> failed) =>
         cluster.Gaps.WrongAddress is not null && failed.Any(entry => entry.Error == ErrorCode.NetworkException);
 

@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Connections;
 public sealed class QuorumInfo(DescribeQuorumResponse response)
 {
     /// <summary>
-    /// Controllers fetch the metadata log at least twice a second. One that has missed three fetches does not count as responding.
+    /// The time without a fetch after which a controller counts as unresponsive: three missed fetches, at two or more per second.
     /// </summary>
     internal const double ResponseSecondsMax = 1.5;
 
@@ -15,7 +15,7 @@ public sealed class QuorumInfo(DescribeQuorumResponse response)
 
     public DescribeQuorumResponse.PartitionData Partition { get; } = response.Topics[0].Partitions[0];
 
-    /// <summary>Voters first, each in the order of their ids.</summary>
+    /// <summary>The metadata log replicas: voters and then observers, each ordered by id.</summary>
     public IEnumerable<(DescribeQuorumResponse.ReplicaState Replica, bool IsVoter)> Replicas =>
         Partition
             .CurrentVoters.OrderBy(replica => replica.ReplicaId)

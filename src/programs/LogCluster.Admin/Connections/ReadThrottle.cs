@@ -21,8 +21,8 @@ public sealed class ReadThrottle(long bytesPerSecond, TimeProvider time)
     private TimeSpan _paidUntil;
 
     /// <summary>
-    /// Runs one decoding at a time, when the one before is paid for. A small response may hold a huge record, so many at once could exhaust
-    /// the memory.
+    /// Runs decodings one at a time, each after the throttle delay of the previous decoding. A small response may hold a huge record, so
+    /// many at once could exhaust the memory.
     /// </summary>
     /// <param name="decode">Returns the bytes that it has worked through.</param>
     internal async Task RunAsync(Func<long> decode, CancellationToken cancellation)

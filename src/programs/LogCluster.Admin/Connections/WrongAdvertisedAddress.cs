@@ -44,7 +44,9 @@ public sealed record WrongAdvertisedAddress(int Broker, PeerAddress RespondsAt, 
         return new(broker.Id.Value, connection.Address, broker.Address, await access.ResolveAsync(broker.Address));
     }
 
-    /// <summary>A broker describes only its own configuration.</summary>
+    /// <summary>
+    /// Returns whether a connection leads to this broker, using the fact that a broker describes only its own configuration.
+    /// </summary>
     private static async Task<bool> IsAsync(BrokerConnection connection, BrokerInfo broker)
     {
         try

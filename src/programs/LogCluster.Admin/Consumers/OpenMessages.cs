@@ -20,7 +20,7 @@ public sealed class OpenMessages
 
     private readonly RecordFetcher _fetcher;
 
-    /// <summary>Lacks the partitions whose coordinator does not say which records are acknowledged.</summary>
+    /// <summary>The offset spans of unacknowledged records. Partitions whose coordinator does not report them are missing.</summary>
     private readonly Dictionary<TopicPartition, List<QueueOutline.OffsetSpan>> _live = [];
 
     /// <summary>The partitions with priorities, whose live spans include the acknowledged records.</summary>
@@ -30,12 +30,15 @@ public sealed class OpenMessages
 
     private OpenMessages(RecordFetcher fetcher) => _fetcher = fetcher;
 
-    /// <summary>False if acknowledged messages may be among them: with unknown priorities, on Apache Kafka, or on an older node.</summary>
+    /// <summary>
+    /// Whether all acknowledged messages are excluded. False with unknown priorities, on Apache Kafka, or on an older node.
+    /// </summary>
     public bool IsExact { get; private set; } = true;
 
     /// <summary>The offset after the last message, for each partition that has any.</summary>
     internal Dictionary<TopicPartition, long> Ends { get; } = [];
 
+    /// <summary>Determines which messages of a queue are currently ready or unacknowledged.</summary>
     /// <param name="defaultPriority">The priority of messages without one; null to look it up if the queue has priorities.</param>
     /// <param name="selector">Null for all messages.</param>
     public static async Task<OpenMessages> FindAsync(
@@ -71,7 +74,10 @@ public sealed class OpenMessages
         return found;
     }
 
-    /// <summary>For work that would repeat acknowledged messages. Throws <see cref="AdminException"/> unless they are known.</summary>
+    /// <summary>
+    /// Throws <see cref="AdminException"/> unless the acknowledged messages are known. Call it before an operation that must not repeat
+    /// them.
+    /// </summary>
     /// <param name="work">Begins a sentence.</param>
     internal OpenMessages RequireExact(string queue, string work)
     {
@@ -85,14 +91,16 @@ public sealed class OpenMessages
             );
     }
 
-    /// <summary>False for a record that the queue is known to have finished.</summary>
+    /// <summary>
+    /// Returns whether a record may still be in the queue; false if the queue is known to have acknowledged or discarded it.
+    /// </summary>
     internal bool Includes(ConsumedRecord record) =>
         NextLiveOffset(record) == record.Offset
         && _priorities
             .GetValueOrDefault(record.Partition)
             ?.IsDone(record.Offset, MessageHead.PropertiesOf(record.Headers).Priority ?? _defaultPriority) != true;
 
-    /// <summary>In the order of each partition.</summary>
+    /// <summary>Reads the messages, in offset order within each partition.</summary>
     public async IAsyncEnumerable<ConsumedRecord> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
     {
         await foreach (var record in _fetcher.ReadAsync(cancellation))

@@ -53,7 +53,7 @@ public sealed class ShareConsumer(AdminClient admin, string group, IReadOnlyList
     }
 
     /// <summary>
-    /// Acquires up to so many records. Empty if all leaders have waited and had none; null if the caller should retry.
+    /// Acquires up to <c>recordsMax</c> records. Empty if all leaders have waited and had none; null if the caller should retry.
     /// </summary>
     public async Task<List<ConsumedRecord>?> PollAsync(int recordsMax)
     {

@@ -23,11 +23,11 @@ internal sealed class ShareSessionClient(Cluster cluster, NodeId leader, string 
         Gap,
         Returned,
 
-        /// <summary>A broker from before KIP-1206 acquires whole batches.</summary>
+        /// <summary>A record beyond the requested count. Brokers before KIP-1206 acquire whole batches.</summary>
         Surplus,
     }
 
-    /// <summary>Adds the acquired records. False if the metadata may be outdated.</summary>
+    /// <summary>Fetches from the leader, and adds the acquired records to the list. False if the metadata may be outdated.</summary>
     public Task<bool> TryFetchAsync(
         List<TopicIdPartition> partitions,
         Dictionary<Uuid, TopicInfo> topics,

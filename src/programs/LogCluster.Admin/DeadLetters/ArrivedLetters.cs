@@ -14,7 +14,7 @@ internal sealed class ArrivedLetters
     private readonly HashSet<UInt128> _digests = [];
     private readonly HashSet<UInt128> _digestsWithoutHeaders = [];
 
-    /// <summary>Takes a record of a target.</summary>
+    /// <summary>Registers a record that was found in a target topic.</summary>
     public void Add(ConsumedRecord record)
     {
         // A redrive uses no transactions, and a forger could abort its copy.
@@ -24,7 +24,10 @@ internal sealed class ArrivedLetters
         _digestsWithoutHeaders.Add(DigestOf(address, record, []));
     }
 
-    /// <param name="letter">Restored, if that is possible. If not, the earlier redrive may still have found its headers.</param>
+    /// <summary>Returns whether a dead letter has already arrived in a target topic.</summary>
+    /// <param name="letter">
+    /// The dead letter, restored if possible. Even if it is not, the earlier redrive may have found its headers.
+    /// </param>
     public bool Contains(DeadLetter letter)
     {
         var known = letter is { MayBeIncomplete: true, IsRestored: false } ? _digestsWithoutHeaders : _digests;

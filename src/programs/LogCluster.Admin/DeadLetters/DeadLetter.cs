@@ -25,7 +25,10 @@ public sealed record DeadLetter(
     public IEnumerable<KeyValuePair<string, byte[]?>> OwnHeaders =>
         Record.Headers.Where(header => DeadLetterFormat.Find(Writer)?.IsBookkeeping(header.Key) != true);
 
-    /// <summary>Kafka's dead letters lack the headers of their records, and by default also key and value (KIP-1191).</summary>
+    /// <summary>
+    /// Whether the dead letter may lack parts of the original record. Kafka's dead letters lack the headers of their records, and by
+    /// default also key and value (KIP-1191).
+    /// </summary>
     internal bool MayBeIncomplete =>
         Writer == DeadLetterFormat.Kafka && this is { Topic: not null, Partition: not null, Offset: not null } && !OwnHeaders.Any();
 
@@ -58,8 +61,10 @@ public sealed record DeadLetter(
         };
     }
 
-    /// <summary>A parked message, or one that died in RabbitMQ, names its origin only in x-death, by the name of a queue.</summary>
-    /// <param name="topics">Those of the queues that may be its origin, by name.</param>
+    /// <summary>
+    /// Fills in the origin from the queue name in x-death. Parked messages and RabbitMQ dead letters have no other origin header.
+    /// </summary>
+    /// <param name="topics">The topics of the possible origin queues, by queue name.</param>
     internal DeadLetter WithHistory(Dictionary<string, string> topics) =>
         (Topic is null || IsOriginFromPublisher)
         && topics.Count > 0

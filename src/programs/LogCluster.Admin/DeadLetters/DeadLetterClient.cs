@@ -17,7 +17,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
     /// <summary>The setting of a share group that names its dead-letter topic (KIP-1191).</summary>
     public const string TopicKey = "errors.deadletterqueue.topic.name";
 
-    /// <summary>Clocks of producers and brokers differ by less than this.</summary>
+    /// <summary>The maximum assumed clock skew between producers and brokers.</summary>
     internal const long ClockSlackMs = 60_000;
 
     /// <summary>
@@ -51,7 +51,7 @@ public sealed partial class DeadLetterClient(AdminClient admin)
             yield return (letter, ledger.Covers(letter));
     }
 
-    /// <summary>Counts the letters that no redrive has sent back. After so many bytes it stops, and there may be more.</summary>
+    /// <summary>Counts the dead letters that have not been redriven. The count is incomplete if reading stops at <c>bytesMax</c>.</summary>
     public async Task<(long Count, bool IsComplete)> CountWaitingAsync(string topic, long bytesMax)
     {
         var (count, bytes) = (0L, 0L);
@@ -114,7 +114,10 @@ public sealed partial class DeadLetterClient(AdminClient admin)
         return [.. letters.Select(letter => Restore(letter, originals.GetValueOrDefault((letter.Topic, letter.Partition, letter.Offset))))];
     }
 
-    /// <summary>The origin may be a later topic of the same name, or truncated. Only our own dead letters state id and epoch.</summary>
+    /// <summary>
+    /// Completes a dead letter from its original record, unless the origin was recreated or truncated. Only LogCluster dead letters include
+    /// the topic id and epoch.
+    /// </summary>
     private static DeadLetter Restore(DeadLetter letter, (ConsumedRecord? Record, Uuid TopicId) found)
     {
         var (original, statedId) = (found.Record, letter.Record.HeaderText($"{QueueHeaders.DeadLetterPrefix}topic.id"));
@@ -153,7 +156,7 @@ public sealed record DeadLetterQuery(
 )
 {
     /// <summary>
-    /// The share group whose open messages the letters are. That of an AMQP queue behind a dead-letter exchange counts anyway.
+    /// The share group whose remaining messages are selected. For an AMQP dead-letter queue, its group is used automatically.
     /// </summary>
     internal string? Queue { get; init; }
 
@@ -178,13 +181,13 @@ public sealed record DeadLetterQuery(
             To
         );
 
-    /// <summary>The topic of an AMQP queue still has the letters that were acknowledged or purged there.</summary>
+    /// <summary>Finds the start position of an AMQP queue, whose topic still contains acknowledged and purged messages.</summary>
     private async Task<OffsetPosition?> FindQueueStartAsync(AdminClient admin) =>
         await IsOfQueueAsync(admin) && (await new QueueClient(admin.Cluster).FetchAsync(Topic)).TryGetValue(new(Topic, 0), out var start)
             ? new OffsetPosition.At(start.Offset)
             : null;
 
-    /// <summary>The topics of the queues that lead here, by the names of those. They are all in one virtual host.</summary>
+    /// <summary>Returns the topics of the queues that dead-letter into this topic, by queue name. All are in one virtual host.</summary>
     private async Task<Dictionary<string, string>> FindOriginsAsync(ManagementClient amqp)
     {
         var topics = (await amqp.DeadLetterOriginsAsync(Topic)).ToHashSet(StringComparer.Ordinal);

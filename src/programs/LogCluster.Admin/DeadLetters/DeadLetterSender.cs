@@ -10,7 +10,7 @@ namespace LogCluster.Admin.DeadLetters;
 /// </summary>
 internal sealed class DeadLetterSender(Cluster cluster) : IDisposable
 {
-    /// <summary>The original may have fitted its topic only because it was compressed.</summary>
+    /// <summary>The producer settings. They enable compression, because the original may have fit its topic only when compressed.</summary>
     private static readonly ProducerSettings Settings = new() { Codec = CompressionCodec.Gzip };
 
     private readonly Dictionary<string, TopicInfo> _topics = new(StringComparer.Ordinal);

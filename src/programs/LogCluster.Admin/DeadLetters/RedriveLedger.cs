@@ -20,7 +20,7 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
         return new(offsets.ToDictionary(entry => entry.Key, entry => RedriveRuns.Decode(entry.Value.Metadata)));
     }
 
-    /// <summary>A user may look at dead letters without a permission for the group, and while the group is offline.</summary>
+    /// <summary>Reads the ledger for display, tolerating a missing group permission or an offline group.</summary>
     public static async Task<RedriveLedger> ReadForDisplayAsync(AdminClient admin, string topic)
     {
         if (!await admin.Cluster.Coordinators.IsOfflineAsync(GroupOf(topic)))
@@ -86,7 +86,7 @@ internal sealed class RedriveLedger(Dictionary<TopicPartition, List<RedriveRun>>
         return new(run.SentEnd, -1, RedriveRuns.Encode(list));
     }
 
-    /// <summary>Adds a run as one with those of the same kind that it touches.</summary>
+    /// <summary>Adds a run, and merges it with adjacent or overlapping runs of the same kind.</summary>
     private static void Join(List<RedriveRun> list, RedriveRun run)
     {
         var joined = list.FindAll(old =>

@@ -13,7 +13,9 @@ internal static partial class RedriveRuns
     /// <summary>Above this length, only the room for the runs of one more chunk is left.</summary>
     public const int CrowdedLength = 3_072;
 
-    /// <summary>It begins like JSON, so that an older tool fails instead of sending everything again.</summary>
+    /// <summary>
+    /// The prefix of the packed format. It resembles JSON, so that an older tool fails instead of sending everything again.
+    /// </summary>
     private const string PackedPrefix = "[packed]";
 
     public static string Encode(List<RedriveRun> runs)
@@ -37,7 +39,7 @@ internal static partial class RedriveRuns
         return PackedPrefix + Convert.ToBase64String(packed.ToArray());
     }
 
-    /// <summary>Metadata that no redrive has written has no runs.</summary>
+    /// <summary>Decodes the runs in offset metadata; empty if no redrive wrote the metadata.</summary>
     public static List<RedriveRun> Decode(string? metadata)
     {
         if (metadata is not ['[', ..])

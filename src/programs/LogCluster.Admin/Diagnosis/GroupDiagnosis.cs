@@ -46,7 +46,9 @@ public sealed class GroupDiagnosis(AdminClient admin, CancellationToken cancella
         return results;
     }
 
-    /// <summary>A coordinator does not say why it could not measure a partition. Asking its leader notes the reason as a gap.</summary>
+    /// <summary>
+    /// Queries the leaders of unmeasured partitions to record the reasons as gaps, because coordinators do not report them.
+    /// </summary>
     private async Task NoteGapsAsync(HashSet<TopicPartition> unmeasured)
     {
         if (unmeasured.Count == 0)
@@ -100,7 +102,7 @@ public sealed record DiagnosedGroup(GroupDescription Description, GroupNotes? No
     /// <summary>The AMQP queue that the group belongs to; null for other groups.</summary>
     public AmqpQueueStorage? Declared { get; init; }
 
-    /// <summary>The figures of that queue while it is stuck. They tell a loop of requeues from a consumer that hangs.</summary>
+    /// <summary>The figures of the AMQP queue while it is stuck. They distinguish a requeue loop from a hung consumer.</summary>
     public QueueFigures? Figures { get; init; }
 
     /// <summary>The topic whose fan-out pauses the group; null without one.</summary>

@@ -19,7 +19,7 @@ internal sealed class GroupWatch(AdminClient admin, CancellationToken cancellati
     private readonly SortedDictionary<string, Watched> _groups = new(StringComparer.Ordinal);
 
     /// <summary>
-    /// Samples have the time of day as it ran on from the start of the watch, so that a step does not count as a standstill.
+    /// The offset from monotonic to wall-clock time. It is fixed at the start, so that a clock step does not look like a stall.
     /// </summary>
     private readonly long _wallClockAtZeroMs = admin.Cluster.Time.WallClockMs() - admin.Cluster.Time.MonotonicMs();
 

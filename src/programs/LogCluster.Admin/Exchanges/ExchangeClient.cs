@@ -81,7 +81,7 @@ public sealed class ExchangeClient(AdminClient admin)
         throw new AdminException($"Topic {name} is not an exchange.{hint}");
     }
 
-    /// <summary>Asks the leader of each partition. Needs the permission READ.</summary>
+    /// <summary>Requests an exchange report from the leader of each partition. Needs the permission READ.</summary>
     /// <param name="pendingMax">For each partition.</param>
     /// <param name="id">Lists only the delayed and prepared messages with this id; empty for all.</param>
     internal async Task<SortedDictionary<int, ExchangeReport>> ReportAsync(ExchangeInfo exchange, int pendingMax = 0, string id = "")
@@ -178,7 +178,9 @@ public sealed class ExchangeClient(AdminClient admin)
         await admin.Configs.ApplyAsync(ResourceName.Topic(name), [new(BindingsKey, operation, string.Join(',', bindings))], validateOnly);
     }
 
-    /// <summary>A node accepts a target that does not exist yet, but from a person it is more likely a typo.</summary>
+    /// <summary>
+    /// Describes the binding targets, and throws if one is missing. A node would accept a missing target, but it is probably a typo.
+    /// </summary>
     private async Task<List<TopicInfo>> RequireTargetsAsync(string[] bindings)
     {
         var names = bindings.SelectMany(list => list.Split(','), (_, binding) => ExchangeInfo.TargetOf(binding)).ToList();

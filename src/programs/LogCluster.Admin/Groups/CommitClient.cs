@@ -181,6 +181,7 @@ public sealed class CommitClient(Cluster cluster)
             isQueue: false
         );
 
+    /// <summary>Commits offsets for a group as an administrator, and throws on failure.</summary>
     /// <param name="isQueue">If the group does not exist, it becomes a share group.</param>
     public async Task CommitAsync(string group, IReadOnlyDictionary<TopicPartition, GroupOffset> offsets, bool isQueue)
     {
@@ -194,7 +195,7 @@ public sealed class CommitClient(Cluster cluster)
     internal Task<SortedDictionary<TopicPartition, GroupOffset>> OutlineAsync(string group) =>
         _queues.FetchAsync(group, wantsOutlines: true);
 
-    /// <summary>Ends one record of a share group that is stopped or paused.</summary>
+    /// <summary>Discards one record of a stopped or paused share group.</summary>
     internal async Task SkipAsync(string group, TopicPartition partition, long offset)
     {
         ThrowIfRefused(
@@ -204,7 +205,7 @@ public sealed class CommitClient(Cluster cluster)
         await _queues.WaitForLoadAsync(group, partition);
     }
 
-    /// <summary>Ends the records below these offsets in a share group that is stopped or paused. It never moves the group back.</summary>
+    /// <summary>Discards the records below these offsets in a stopped or paused share group. It never moves the group back.</summary>
     internal async Task EndBelowAsync(string group, IReadOnlyDictionary<TopicPartition, long> ends)
     {
         var starts = await _queues.FetchAsync(group);

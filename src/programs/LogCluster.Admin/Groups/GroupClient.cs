@@ -59,7 +59,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
         return [.. groups.OfType<GroupDescription>()];
     }
 
-    /// <summary>One type of group that cannot be read must not hide the others.</summary>
+    /// <summary>Awaits a description, and returns null if the group's type is not served, so that other groups still appear.</summary>
     private async Task<GroupDescription?> IfServedAsync(string group, Task<GroupDescription?> description)
     {
         try
@@ -79,7 +79,7 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     public async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync() =>
         await DescribeVisibleAsync([.. (await ListAsync()).Select(group => group.Group)]);
 
-    /// <summary>The same for some groups.</summary>
+    /// <summary>Describes the named groups, and counts those omitted for lack of permission or a coordinator.</summary>
     internal async Task<(List<GroupDescription> Groups, int OmittedCount)> DescribeVisibleAsync(List<string> names)
     {
         var found = await cluster.Coordinators.TryForEachAsync(names, DescribeBatchAsync);
@@ -102,7 +102,9 @@ public sealed class GroupClient(Cluster cluster, CommitClient commitClient)
     private async Task<Dictionary<string, GroupDescription>> DescribeBatchAsync(BrokerConnection coordinator, List<string> names) =>
         (await DescribeOnAsync(coordinator, names)).Found;
 
-    /// <summary>Omits groups that do not exist or have an error, and returns one of the errors.</summary>
+    /// <summary>
+    /// Describes groups on one coordinator. Omits groups that do not exist or have an error, and returns one of the errors.
+    /// </summary>
     private async Task<(ErrorCode Error, Dictionary<string, GroupDescription> Found)> DescribeOnAsync(
         BrokerConnection coordinator,
         List<string> names
@@ -257,7 +259,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>The protocol of the group: classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932).</summary>
     public string Type { get; init; } = "classic";
 
-    /// <summary>Grows when the members or their topics change; null for a classic group.</summary>
+    /// <summary>The group epoch, which increases when members or subscriptions change; null for a classic group.</summary>
     public int? Epoch { get; init; }
 
     /// <summary>The group epoch for which the targets were computed; null for a classic group.</summary>
@@ -266,7 +268,7 @@ public sealed record GroupDescription(string Group, string State, string Protoco
     /// <summary>The committed offsets from a replica, while there is no coordinator; null otherwise.</summary>
     public SortedDictionary<TopicPartition, GroupOffset>? CopiedOffsets { get; init; }
 
-    /// <summary>Members of the newer protocols continue reading during a rebalance.</summary>
+    /// <summary>Whether the group is rebalancing. Members of the newer protocols continue reading during a rebalance.</summary>
     public bool IsRebalancing => GroupSample.IsRebalance(State);
 
     /// <summary>The topics that the members ask for, which need not exist. Empty for a classic group.</summary>

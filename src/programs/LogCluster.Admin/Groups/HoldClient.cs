@@ -6,7 +6,8 @@ using LogCluster.Rules.Diagnosis;
 namespace LogCluster.Admin.Groups;
 
 /// <summary>
-/// Takes all partitions from the members of a group, and gives them back. Only LogCluster can. Throws <see cref="AdminException"/>.
+/// Pauses and resumes groups by revoking and restoring their assignments. Only LogCluster supports this. Throws
+/// <see cref="AdminException"/>.
 /// </summary>
 internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClient notes, ConfigClient configs)
 {
@@ -20,7 +21,9 @@ internal sealed class HoldClient(Cluster cluster, GroupClient groups, NotesClien
             : description;
     }
 
-    /// <summary>Completes when no member has partitions. The pause stays even if that takes longer than the timeout.</summary>
+    /// <summary>
+    /// Pauses a group, and waits until no member has partitions. The pause stays even if that takes longer than the timeout.
+    /// </summary>
     public async Task HoldAsync(string group)
     {
         await RequireHoldableAsync(group);

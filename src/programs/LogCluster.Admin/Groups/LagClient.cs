@@ -31,7 +31,8 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
     }
 
     /// <summary>
-    /// Reads commits before high watermarks, so records that arrive in between count as lag. Skips deleted topics, and finds no ages.
+    /// Measures the lag of groups in records. Reads commits before high watermarks, so records that arrive in between count as lag. Skips
+    /// deleted topics, and finds no ages.
     /// </summary>
     public async Task<List<GroupLag>> MeasureAsync(IReadOnlyList<GroupDescription> groups)
     {
@@ -65,7 +66,9 @@ public sealed class LagClient(Cluster cluster, GroupClient groupClient, CommitCl
         }
     }
 
-    /// <summary>A share group has a start offset for each partition that it reads.</summary>
+    /// <summary>
+    /// Returns the partitions assigned to a group's members. Empty for a share group, whose start offsets already list its partitions.
+    /// </summary>
     private static IEnumerable<TopicPartition> Assigned(GroupDescription group) =>
         group.IsQueue ? [] : group.Members.SelectMany(member => member.Partitions ?? []);
 

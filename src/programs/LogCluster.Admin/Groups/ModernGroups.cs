@@ -119,7 +119,9 @@ internal static class ModernGroups
             Topics = member.SubscribedTopicNames,
         };
 
-    /// <summary>An active task reads its partition of each input of its subtopology.</summary>
+    /// <summary>
+    /// Converts a streams group member to a <c>MemberInfo</c>. An active task reads its partition of each input of its subtopology.
+    /// </summary>
     private static MemberInfo MemberOf(StreamsGroupDescribeResponse.Member member, StreamsGroupDescribeResponse.Topology? topology)
     {
         return new(member.MemberId, member.InstanceId, member.ClientId, member.ClientHost, Of(member.Assignment))

@@ -127,13 +127,13 @@ public sealed record QueueState(long? Open, long? Acquired, long? Waiting, long?
     /// <summary>Why its dead letters wait; null if they do not.</summary>
     internal WaitReason? WaitReason { get; private init; }
 
-    /// <summary>It has consumers of AMQP, which are no members of the group.</summary>
+    /// <summary>Whether the queue has AMQP consumers, which are not group members.</summary>
     internal bool IsConsumed { get; private init; }
 
-    /// <summary>Null unless it was asked for, and on Apache Kafka or an older node.</summary>
+    /// <summary>The per-offset outline of the queue state. Null if not requested, on Apache Kafka, or on an older node.</summary>
     internal QueueOutline? Outline { get; private init; }
 
-    /// <summary>Null unless the outline was requested, and the queue has priorities.</summary>
+    /// <summary>The progress of each priority; null unless the outline was requested and the queue has priorities.</summary>
     internal PriorityProgress? Priorities { get; private init; }
 
     public long? Available => Open is { } open ? Math.Max(0, open - (Acquired + Waiting ?? 0)) : null;

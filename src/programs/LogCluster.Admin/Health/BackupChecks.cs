@@ -3,10 +3,12 @@ using LogCluster.Protocol;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Judges the backup, and what restores have left to do. Clients notice none of it, so each finding is a warning. Pure.</summary>
+/// <summary>
+/// Checks the backup, and restores that still require action. Clients notice none of it, so each finding is a warning. Pure.
+/// </summary>
 public static class BackupChecks
 {
-    /// <summary>No findings for a cluster that uses neither.</summary>
+    /// <summary>Returns the findings for a backup status; none if the cluster uses neither backups nor restores.</summary>
     public static (Finding? Summary, List<Finding> Problems) Of(BackupResponse.BackupStatus? status)
     {
         var problems = new List<Finding>();

@@ -2,10 +2,10 @@ using LogCluster.Admin.Nodes;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Judges the bucket of tiered storage by what the brokers say of their logs. Pure.</summary>
+/// <summary>Checks the tiered storage bucket, using the log directory reports of the brokers. Pure.</summary>
 public static class BucketChecks
 {
-    /// <summary>Each partition counts once. Null without tiered logs.</summary>
+    /// <summary>Returns the total bytes in tiered storage, counting each partition once; null without tiered logs.</summary>
     public static long? RemoteBytesOf(IEnumerable<LogDirectoryInfo> directories) =>
         TieredIn(directories).GroupBy(log => log.Partition, log => log.Tier!.RemoteBytes).ToList() is [_, ..] partitions
             ? partitions.Sum(replicas => replicas.Max())

@@ -16,10 +16,13 @@ public sealed record ClusterFacts(
 {
     internal const string UncleanKey = "unclean.leader.election.enable";
 
-    /// <summary>Null if the cluster does not say, as Apache Kafka.</summary>
+    /// <summary>The backup status; null if the cluster does not report one, as on Apache Kafka.</summary>
     public BackupResponse.BackupStatus? Backup { get; init; }
 
-    /// <summary>Needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and its topics. Throws <see cref="AdminException"/>.</summary>
+    /// <summary>
+    /// Collects the facts from a cluster. Needs DESCRIBE and DESCRIBE_CONFIGS on the cluster and its topics. Throws
+    /// <see cref="AdminException"/>.
+    /// </summary>
     public static async Task<ClusterFacts> ReadAsync(AdminClient admin, CancellationToken cancellation)
     {
         var brokers = new List<BrokerFacts>();
@@ -73,14 +76,14 @@ public sealed record BrokerFacts(BrokerInfo Info, IReadOnlyDictionary<string, st
 {
     private const string HttpKey = "logcluster.http.listener";
 
-    /// <summary>Empty for a key without a value.</summary>
+    /// <summary>Returns a setting's value; empty if it has none.</summary>
     internal string this[string key] => Settings.GetValueOrDefault(key) ?? "";
 
     /// <summary>The names of its own listeners, and of those on which it reaches the controllers.</summary>
     internal IEnumerable<string> Listeners =>
         EntriesOf("listeners").Concat(EntriesOf("controller.listener.names")).Select(entry => entry[0]);
 
-    /// <summary>A broker of Apache Kafka has neither key, and always has JMX.</summary>
+    /// <summary>Whether the broker exports metrics. An Apache Kafka broker lacks the HTTP and OTLP settings, but always has JMX.</summary>
     internal bool HasMetrics => !Settings.ContainsKey(HttpKey) || this[HttpKey].Length > 0 || this["logcluster.otlp.endpoint"].Length > 0;
 
     internal bool HasRack => !string.IsNullOrEmpty(Info.Rack);
@@ -92,7 +95,10 @@ public sealed record BrokerFacts(BrokerInfo Info, IReadOnlyDictionary<string, st
     internal string ProtocolOf(string listener) =>
         EntriesOf("listener.security.protocol.map").FirstOrDefault(entry => entry[0] == listener)?[^1] ?? listener;
 
-    /// <summary>A broker may not describe the keys of single listeners, so false means only that nothing confirms it.</summary>
+    /// <summary>
+    /// Returns whether a listener is known to require client certificates. False is inconclusive, because a broker may hide per-listener
+    /// settings.
+    /// </summary>
     internal bool RequiresCertificate(string listener) =>
         (Settings.GetValueOrDefault($"listener.name.{listener.ToLowerInvariant()}.ssl.client.auth") ?? this["ssl.client.auth"]).Equals(
             "required",

@@ -84,12 +84,15 @@ public abstract record Finding
 
     public sealed record ControllerLate(int Id, double? SilenceSeconds) : Finding;
 
+    /// <summary>The number of brokers in service.</summary>
     /// <param name="Former">Nodes that are still registered as brokers, but have no replicas and run only as controllers.</param>
     public sealed record BrokersInService(int Count, IReadOnlyList<int> Former) : Finding;
 
     public sealed record WrongAddress(WrongAdvertisedAddress Address) : Finding;
 
-    /// <summary>A client keeps asking for metadata, and never comes to the address in it. It may only be a monitor.</summary>
+    /// <summary>
+    /// A client keeps requesting metadata, but never connects to the advertised address. It may only be a monitoring tool.
+    /// </summary>
     public sealed record ClientStranded(string Host, string Listener, string GivenAddress, bool UsesGateway) : Finding;
 
     public sealed record ClockUntrusted(NodeId Broker, string Reason) : Finding;
@@ -121,12 +124,15 @@ public abstract record Finding
 
     public sealed record NoBackup : Finding;
 
+    /// <summary>The age of the latest complete restore point.</summary>
     /// <param name="Seconds">Null until a point has all topics.</param>
     public sealed record BackupAge(double? Seconds) : Finding;
 
+    /// <summary>The backup is late or blocked by a problem.</summary>
     /// <param name="Problem">Null if the copy is only too slow.</param>
     public sealed record BackupHeldUp(bool IsLate, string? Problem) : Finding;
 
+    /// <summary>Objects are missing from the backup repository.</summary>
     /// <param name="AffectsLatest">False if only earlier restore points lack objects.</param>
     public sealed record BackupDamaged(bool AffectsLatest, int MissingCount) : Finding;
 
@@ -136,15 +142,18 @@ public abstract record Finding
 
     public sealed record RestoreUnreleased(IReadOnlyList<string> Topics) : Finding;
 
+    /// <summary>Tiered storage is failing for some partitions of a broker.</summary>
     /// <param name="Problem">That of the first partition.</param>
     public sealed record BucketFailing(NodeId Broker, IReadOnlyList<TopicPartition> Partitions, string Problem) : Finding;
 
     /// <summary>A broker cannot use its object store, or cannot delete the objects of a deleted topic.</summary>
     public sealed record StoreFailing(NodeId Broker, string Problem) : Finding;
 
+    /// <summary>Segments accumulate on a disk because they cannot be uploaded.</summary>
     /// <param name="SecondsLeft">Until the disk is full, if the bucket stays as it is; null while nothing arrives.</param>
     public sealed record DiskAwaitsBucket(LogDirectoryInfo Disk, long UncopiedBytes, long BytesPerSecond, double? SecondsLeft) : Finding;
 
+    /// <summary>A summary of healthy log directories and their disk usage.</summary>
     /// <param name="RemoteBytes">Null without tiered logs.</param>
     public sealed record DisksInOrder(int Count, double? FullestPercent, long? RemoteBytes) : Finding;
 
@@ -186,17 +195,19 @@ public abstract record Finding
 
     public sealed record GroupUnwell(DiagnosedGroup Group) : Finding;
 
-    /// <summary>AMQP makes share groups also while share.version is 0, and then no coordinator describes them.</summary>
+    /// <summary>Groups that no coordinator describes, such as the share groups that AMQP creates while share.version is 0.</summary>
     public sealed record GroupsUnserved(IReadOnlyList<string> Groups) : Finding;
 
     public sealed record TopologyNotReady(string Group, IReadOnlyList<string> Missing) : Finding;
 
+    /// <summary>Messages or dead letters cannot be delivered at present.</summary>
     /// <param name="Work">A group, or the topic of an exchange.</param>
     public sealed record MessagesWait(ResourceName Work, WaitReason Reason) : Finding;
 
     /// <summary>The dead-letter queue of a deleted subscription still has messages.</summary>
     public sealed record DeadLettersOrphaned(string Queue, string Vhost, long Count) : Finding;
 
+    /// <summary>The owner of a binding or dead-letter target has lost a required permission.</summary>
     /// <param name="Denial">A clause that names the owner and the permission.</param>
     public sealed record RightLost(ResourceName Work, string Denial) : Finding;
 
@@ -224,6 +235,7 @@ public abstract record Finding
 
     public sealed record NeedsJava(string Key, string Value) : Finding;
 
+    /// <summary>The tiered storage configuration prevents a migration.</summary>
     /// <param name="Reason">What the tiered storage is or has, as the middle of a sentence.</param>
     public sealed record Tiered(string Reason) : Finding;
 

@@ -21,6 +21,7 @@ public static class HealthReport
 {
     public const double DefaultDiskPercentMax = 95;
 
+    /// <summary>Runs all health checks and returns their results.</summary>
     /// <param name="diskPercentMax">A log directory whose disk is fuller is a problem.</param>
     public static async Task<IReadOnlyList<HealthCheck>> RunAsync(AdminClient admin, double diskPercentMax, CancellationToken cancellation)
     {

@@ -4,7 +4,10 @@ using LogCluster.Admin.Connections;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Checks that the topics of the coordinators have their shape. One that was created like an ordinary topic loses state.</summary>
+/// <summary>
+/// Checks that the coordinators' internal topics are configured correctly. Such a topic loses state if it was created like an ordinary
+/// topic.
+/// </summary>
 internal static class InternalTopicChecks
 {
     private const string PolicyKey = "cleanup.policy";

@@ -7,7 +7,7 @@ using LogCluster.Rules.Diagnosis;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Finds the obstacles to a roll of a running cluster from Apache Kafka to LogCluster, or back.</summary>
+/// <summary>Finds the obstacles to a rolling migration from Apache Kafka to LogCluster, or to its rollback.</summary>
 public static class MigrationCheck
 {
     private const sbyte DefaultSource = 5;
@@ -76,7 +76,10 @@ public static class MigrationCheck
         return (new Finding.NoObstacle(), [.. found.Distinct()]);
     }
 
-    /// <summary>Kafka hides the values of a plugin's keys, so only their names tell.</summary>
+    /// <summary>
+    /// Returns the migration obstacle that a tiered storage setting implies, or null. Only its name is checked, because Kafka hides plugin
+    /// values.
+    /// </summary>
     private static Finding.Tiered? ObstacleOfTiering(string key) =>
         key.Split('.') switch
         {
@@ -102,7 +105,9 @@ public static class MigrationCheck
             _ => false,
         };
 
-    /// <summary>A pause is no obstacle, but the operator has to plan for it.</summary>
+    /// <summary>
+    /// Reports the interruptions that a rolling migration would cause. They do not block it, but the operator must plan for them.
+    /// </summary>
     private static async Task<(Finding?, List<Finding>)> RollAsync(AdminClient admin, ClusterMetadata metadata)
     {
         var minima = await admin.Configs.MinInSyncAsync(metadata.Topics.Keys);
@@ -113,7 +118,10 @@ public static class MigrationCheck
         return (new Finding.RollPauses([.. paused.Select(topic => topic.Name)], quorum.Partition.CurrentVoters.Count), []);
     }
 
-    /// <summary>Kafka ignores our address of the bucket, and would serve only what is on the disks.</summary>
+    /// <summary>
+    /// Returns whether a broker lacks a required tiered storage plugin. Kafka ignores LogCluster's bucket address, and would serve only
+    /// local segments.
+    /// </summary>
     private static async Task<bool> LacksPlugInAsync(AdminClient admin, ClusterMetadata metadata)
     {
         var switches = await admin.Configs.ReadTopicsAsync(metadata.Topics.Keys, "remote.storage.enable");

@@ -7,7 +7,7 @@ namespace LogCluster.Admin.Health;
 /// <summary>Checks of controllers, brokers and their disks.</summary>
 public static class NodeChecks
 {
-    /// <summary>After this time the silence is a problem, also on a busy machine.</summary>
+    /// <summary>How long a node may be unresponsive before that is a problem, even on a busy machine.</summary>
     public const double SilenceSecondsMax = 3;
 
     private static readonly TimeSpan RenewalTimeMin = TimeSpan.FromDays(14);
@@ -169,7 +169,9 @@ public static class NodeChecks
         return (new Finding.DisksInOrder(directories.Count, fullest, BucketChecks.RemoteBytesOf(directories)), problems);
     }
 
-    /// <summary>The certificates that brokers show to this client. One with a short life is a problem only in its last quarter.</summary>
+    /// <summary>
+    /// Checks the expiry of the brokers' TLS certificates. A short-lived certificate is reported only in the last quarter of its lifetime.
+    /// </summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> CertificatesAsync(Cluster cluster)
     {
         var silent = await cluster.FindSilentAsync();

@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Health;
 /// </summary>
 internal static class PartitionChecks
 {
-    /// <summary>The effect on clients; the other checks name the causes.</summary>
+    /// <summary>Checks how partition failures affect clients. The other checks report the causes.</summary>
     public static async Task<(Finding? Summary, List<Finding> Problems)> ClientsAsync(AdminClient admin)
     {
         var (places, _) = await PlacesAsync(admin);
@@ -39,7 +39,9 @@ internal static class PartitionChecks
         return (new Finding.LeadersElected(places.Count), problems);
     }
 
-    /// <summary>One problem if coordinators of this kind have no leader: no broker lists what they hold.</summary>
+    /// <summary>
+    /// Reports one problem if coordinator partitions of this kind have no leader, because no broker can then list their contents.
+    /// </summary>
     public static async Task<List<Finding>> UncheckedAsync(AdminClient admin, CoordinatorKind kind)
     {
         var (places, silent) = await PlacesAsync(admin);

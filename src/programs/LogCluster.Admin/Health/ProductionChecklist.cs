@@ -4,13 +4,13 @@ using LogCluster.Admin.Nodes;
 
 namespace LogCluster.Admin.Health;
 
-/// <summary>Judges whether a cluster is set up to survive failures and to keep strangers out. Pure.</summary>
+/// <summary>Checks whether a cluster is configured to survive failures and prevent unauthorized access. Pure.</summary>
 public static class ProductionChecklist
 {
-    /// <summary>A fuller disk has no room for the partitions of a lost broker.</summary>
+    /// <summary>The highest acceptable disk usage. A fuller disk has no room for the partitions of a lost broker.</summary>
     public const double DiskPercentMax = 80;
 
-    /// <summary>With three copies, a majority is left while one node is down.</summary>
+    /// <summary>The minimum number of replicas or nodes. With three copies, a majority is left while one node is down.</summary>
     private const int CopiesMin = 3;
 
     private const int InSyncMin = 2;
@@ -75,7 +75,10 @@ public static class ProductionChecklist
             cluster.Brokers.SelectMany(broker => broker.Listeners.Where(name => fails(broker, name)));
     }
 
-    /// <summary>Three brokers have a replica each, wherever they stand. A rack on only some of them is still an oversight.</summary>
+    /// <summary>
+    /// Returns whether brokers should have racks. With three brokers, each has a replica anyway, but racks on only some are still an
+    /// oversight.
+    /// </summary>
     private static bool NeedsRacks(ClusterFacts cluster) =>
         cluster.Brokers.Count > CopiesMin || cluster.Brokers.Any(broker => broker.HasRack);
 

@@ -71,7 +71,7 @@ internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartiti
 
     private const int FetchBytes = 4 << 20;
 
-    /// <summary>A follower learns the high watermark with its next fetch.</summary>
+    /// <summary>The maximum number of empty fetches to tolerate. A follower learns the high watermark with its next fetch.</summary>
     private const int EmptyFetchesMax = 10;
 
     private static readonly TimeSpan EmptyPause = TimeSpan.FromMilliseconds(200);
@@ -112,7 +112,7 @@ internal sealed class ReplicaReader(Cluster cluster, NodeId broker, TopicPartiti
 
     public void SkipTo(long offset) => _position = offset;
 
-    /// <summary>Reads on if the last entry was taken. Throws <see cref="AdminException"/> for damage.</summary>
+    /// <summary>Fetches more entries if none are buffered. Throws <see cref="AdminException"/> for damage.</summary>
     public async Task FillAsync()
     {
         for (var empty = 0; _entries.Count == 0 && _position < endOffset; )

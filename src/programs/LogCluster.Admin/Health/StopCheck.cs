@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Health;
 /// </summary>
 internal static class StopCheck
 {
-    /// <summary>Controllers fetch the metadata log at least twice a second.</summary>
+    /// <summary>The maximum lag of a voter that counts as caught up. Controllers fetch the metadata log at least twice a second.</summary>
     private const long LagMsMax = 3_000;
 
     public static async Task<(Finding? Summary, List<Finding> Problems)> RunAsync(AdminClient admin, NodeId node)

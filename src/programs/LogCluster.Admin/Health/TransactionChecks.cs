@@ -7,7 +7,8 @@ namespace LogCluster.Admin.Health;
 internal static class TransactionChecks
 {
     /// <summary>
-    /// Coordinators look for timed out transactions every ten seconds, and the markers of an abort have to reach every partition.
+    /// The time allowed beyond a transaction's timeout. Coordinators look for timed out transactions every ten seconds, and the markers of
+    /// an abort have to reach every partition.
     /// </summary>
     private static readonly TimeSpan Grace = TimeSpan.FromMinutes(1);
 

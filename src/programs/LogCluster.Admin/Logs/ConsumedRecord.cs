@@ -18,16 +18,16 @@ public sealed record ConsumedRecord(
     /// <summary>The producer that wrote the record; null unless it was idempotent.</summary>
     public (long Id, short Epoch, bool IsTransactional)? Producer { get; init; }
 
-    /// <summary>Null unless the record was decoded, and its key names a schema.</summary>
+    /// <summary>The decoded key; null unless the record was decoded and its key names a schema.</summary>
     public SchemaContent? KeyContent { get; init; }
 
-    /// <summary>The same for its value.</summary>
+    /// <summary>The decoded value; null unless the record was decoded and its value names a schema.</summary>
     public SchemaContent? ValueContent { get; init; }
 
     /// <summary>The key for people: its JSON if it was decoded, and otherwise its bytes.</summary>
     public byte[]? ReadableKey => KeyContent?.Json ?? Key;
 
-    /// <summary>The same for the value.</summary>
+    /// <summary>The value for display: its JSON if it was decoded, and otherwise its bytes.</summary>
     public byte[]? ReadableValue => ValueContent?.Json ?? Value;
 
     /// <summary>The place of the record, as TOPIC:PARTITION:OFFSET.</summary>

@@ -13,7 +13,7 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
 {
     private const string PolicyKey = "cleanup.policy";
 
-    /// <summary>The reading ends after so many records, or so many bytes of them.</summary>
+    /// <summary>The maximum number of records to scan for keys. A byte limit also applies.</summary>
     private const int ReadRecordsMax = 200_000;
 
     private const long ReadBytesMax = 64 << 20;
@@ -36,7 +36,10 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
         Denied,
     }
 
-    /// <summary>Throws <see cref="AdminException"/> with <see cref="AdminFault.KeyPartitionUnknown"/> instead of guessing.</summary>
+    /// <summary>
+    /// Returns the partition for a key. Throws <see cref="AdminException"/> with <see cref="AdminFault.KeyPartitionUnknown"/> instead of
+    /// guessing.
+    /// </summary>
     public async ValueTask<int> FindAsync(byte[] key, bool isTombstone)
     {
         if (topic.Partitions.Count == 1)
@@ -60,7 +63,7 @@ internal sealed class KeyPlacement(Cluster cluster, TopicInfo topic)
         };
     }
 
-    /// <summary>Null if the user may not see the settings of the topic.</summary>
+    /// <summary>Returns whether the topic is compacted; null if the user may not read its settings.</summary>
     private async Task<bool?> IsCompactedAsync()
     {
         var settings = await cluster

@@ -3,8 +3,8 @@ using LogCluster.Admin.Connections;
 namespace LogCluster.Admin.Logs;
 
 /// <summary>
-/// The search for the last so many records in a range of one partition. Offsets are not records: compaction leaves gaps, and markers and
-/// aborted records have offsets too. So it reads backwards in windows, of which each is twice as large as the one before.
+/// Finds the last N records in an offset range of one partition. Offsets are not records: compaction leaves gaps, and markers and aborted
+/// records have offsets too. So it reads backwards in windows, of which each is twice as large as the one before.
 /// </summary>
 internal sealed class LastRecords(TopicPartition partition, long startOffset, long endOffset, long count)
 {
@@ -20,7 +20,9 @@ internal sealed class LastRecords(TopicPartition partition, long startOffset, lo
 
     private long Result => Math.Max(startOffset, _countedFrom - _missingCount);
 
-    /// <summary>False also if the rest of the range has too few offsets, whatever they hold.</summary>
+    /// <summary>
+    /// Whether another window must be read: records are still missing, and the remaining range has more offsets than that count.
+    /// </summary>
     private bool NeedsReading => _missingCount > 0 && Result > startOffset;
 
     private long WindowStart => Math.Max(startOffset, _countedFrom - _windowLength);

@@ -15,7 +15,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
     /// <summary>The last version that identifies topics by name.</summary>
     private const short VersionMax = 12;
 
-    /// <summary>While there is no acknowledgement, the client looks this often whether there can be one.</summary>
+    /// <summary>The interval at which a waiting producer checks whether an acknowledgement is still possible.</summary>
     private static readonly TimeSpan AcknowledgementTimeout = TimeSpan.FromSeconds(2);
 
     private readonly RecordBatchBuilder _filling = new()
@@ -99,7 +99,7 @@ internal sealed class PartitionProducer(Cluster cluster, TopicPartition partitio
         }
     }
 
-    /// <summary>Returns an error if the same batch may be sent again, and throws for any other.</summary>
+    /// <summary>Sends a batch once. Returns retriable errors, and throws for all other errors.</summary>
     private async Task<ErrorCode> TrySendAsync(byte[] batch, int count)
     {
         try

@@ -58,10 +58,12 @@ public sealed class RecordFetcher(Cluster cluster, FetchSettings settings)
         }
     }
 
-    /// <summary>Ends the reading, after the records before the damage were returned.</summary>
+    /// <summary>The error to throw once the records before the damage have been returned.</summary>
     private AdminException? _damage;
 
-    /// <summary>The records that the current fetch keeps, and all that its current response has cost.</summary>
+    /// <summary>
+    /// The size of the records that the current fetch has buffered. <c>_workBytes</c> is the total cost of the current response.
+    /// </summary>
     private long _keptBytes;
     private long _workBytes;
 
@@ -355,7 +357,7 @@ public sealed record FetchSettings
     /// <summary>Reads from this broker, also if it only follows; null to read from the leaders.</summary>
     public NodeId? Replica { get; init; }
 
-    /// <summary>Ends a partition whose disk or bucket fails, instead of waiting for that.</summary>
+    /// <summary>Whether to stop reading a partition whose disk or object store fails, instead of waiting for recovery.</summary>
     public bool SkipsFailedStorage { get; init; }
 
     /// <summary>Omits records of open and aborted transactions.</summary>

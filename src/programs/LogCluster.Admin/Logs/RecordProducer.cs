@@ -81,7 +81,7 @@ public sealed class RecordProducer : IDisposable
         _sticky++;
     }
 
-    /// <summary>Completes when all records are acknowledged.</summary>
+    /// <summary>Sends all buffered records, and waits until they are acknowledged.</summary>
     public async Task FlushAsync()
     {
         foreach (var producer in _partitions.Values.Where(producer => !producer.IsEmpty))

@@ -16,7 +16,7 @@ public sealed class MoveExecution(AdminClient admin, MoveThrottle throttle, Time
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>A broker that restarts is back within this time.</summary>
+    /// <summary>How long a target broker may be out of service, which allows for a restart.</summary>
     private static readonly TimeSpan TargetTimeout = TimeSpan.FromSeconds(60);
 
     private readonly long _started = admin.Cluster.Time.GetTimestamp();

@@ -21,6 +21,7 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
     /// <summary>True if this run removed the limits of moves that it resumed.</summary>
     public bool HasLiftedLimits { get; private set; }
 
+    /// <summary>Replaces the throttles of an earlier run with those of this run.</summary>
     /// <param name="resumed">
     /// The moves in progress that this run waits for. Without a rate they lose their limits, and the other moves keep theirs.
     /// </param>
@@ -37,7 +38,7 @@ public sealed class MoveThrottle(AdminClient admin, long? bytesPerSecond)
         await LimitAsync([], underWay);
     }
 
-    /// <summary>Changes nothing if these moves had no limit.</summary>
+    /// <summary>Updates the throttles after reassignments are cancelled. Does nothing if they were not throttled.</summary>
     public async Task OnCancelledAsync(IEnumerable<MoveUnderWay> cancelled)
     {
         await LiftLimitsAsync(cancelled);

@@ -123,24 +123,24 @@ public readonly record struct LogSize(TopicPartition Partition, long Bytes)
     /// <summary>The replica moves here from another log directory of its broker.</summary>
     public bool IsFuture { get; init; }
 
-    /// <summary>The last start of a node of LogCluster has truncated it at a damaged batch.</summary>
+    /// <summary>Whether the LogCluster node truncated this log at a damaged batch during its last startup.</summary>
     public bool WasTruncated { get; init; }
 
     /// <summary>The replica may have missed a tombstone or a transaction marker, and fetches its log again.</summary>
     public bool IsRefetching { get; init; }
 
-    /// <summary>Null unless the log is tiered, on a node of LogCluster.</summary>
+    /// <summary>The tiered storage figures; null unless the log is tiered and on a LogCluster node.</summary>
     public TierSize? Tier { get; init; }
 }
 
-/// <summary>What the bucket has of a replica, and what it lacks. Segments that are in the bucket may also be on disk.</summary>
+/// <summary>The uploaded and not yet uploaded bytes of a tiered replica. Segments that are in the bucket may also be on disk.</summary>
 /// <param name="UncopiedBytesPerSecond">How fast the part that it lacks has grown in the last minutes.</param>
 public sealed record TierSize(long RemoteBytes, long UncopiedBytes, long UncopiedBytesPerSecond)
 {
     /// <summary>The trouble with the bucket, as the end of a sentence; null without any.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>The problem holds up the copies. Only the leader says so.</summary>
+    /// <summary>Whether <c>Problem</c> delays uploads. Only the leader reports this.</summary>
     public bool IsCopyBehind { get; init; }
 
     /// <summary>New replicas leave out what the bucket has (KIP-1023).</summary>

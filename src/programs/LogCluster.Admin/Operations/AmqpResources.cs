@@ -129,6 +129,7 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
         );
     }
 
+    /// <summary>Deletes an AMQP resource.</summary>
     /// <param name="resource">As <see cref="PlanDeletionAsync"/> returned it.</param>
     public Task DeleteAsync(Values resource) =>
         _api.ChangeAsync("DELETE", kind == AmqpKind.Bindings ? [.. PathOf(resource), resource[BindingKey]] : PathOf(resource));
@@ -212,5 +213,6 @@ public sealed class AmqpResources(Cluster cluster, AmqpKind kind)
             : [kind.Id, .. kind.Fields.Where(field => field.IsKey).Select(field => values[field.Name])];
 }
 
+/// <summary>The field values of an AMQP resource before and after a planned change.</summary>
 /// <param name="Before">Null for a new resource.</param>
 public sealed record AmqpChange(Values? Before, Values After);

@@ -8,6 +8,7 @@ public sealed class ConnectionClosing(AdminClient admin)
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
+    /// <summary>Finds the connections to close.</summary>
     /// <param name="name">The name of a connection, the address of its client, or the name that clients have given themselves.</param>
     public async Task<ClosingPlan> PlanAsync(string name) =>
         (await _amqp.ConnectionsAsync()).FindAll(one => one.Name == name || one.Name.Split(' ')[0] == name || one.Client == name)

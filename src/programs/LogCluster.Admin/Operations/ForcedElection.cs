@@ -2,7 +2,7 @@ using LogCluster.Admin.Connections;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Gives partitions without a leader one that may lack records.</summary>
+/// <summary>Runs unclean leader elections for leaderless partitions. The new leaders may lack records.</summary>
 public sealed class ForcedElection(AdminClient admin)
 {
     /// <summary>Finds the partitions that have no leader, but a replica on a broker in service.</summary>

@@ -6,6 +6,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Pauses a group, so that its members read nothing, or resumes it. A pause of a fan-out ends only with that fan-out.</summary>
 public sealed class GroupHold(AdminClient admin, string group)
 {
+    /// <summary>Plans pausing or resuming the group.</summary>
     /// <param name="isHeld">The state that the group is to have.</param>
     /// <param name="uncommitted">
     /// Where the group is in partitions that have records and no commit. Without it such a pause is refused.
@@ -26,7 +27,7 @@ public sealed class GroupHold(AdminClient admin, string group)
         return new(isHeld, []);
     }
 
-    /// <summary>Returns false if there was no pause to end.</summary>
+    /// <summary>Pauses or resumes the group. Returns false when resuming a group that was not paused.</summary>
     public async Task<bool> ApplyAsync(HoldPlan plan)
     {
         if (!plan.IsHeld)

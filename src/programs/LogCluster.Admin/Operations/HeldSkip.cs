@@ -8,6 +8,7 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
     private readonly RecordSkip _skip = new(admin, group);
     private readonly GroupHold _hold = new(admin, group);
 
+    /// <summary>Plans the skip, and a pause if the group is running.</summary>
     /// <param name="offset">The record that a preview has shown; null for the usual one.</param>
     public async Task<HeldSkipPlan> PlanAsync(long? offset, CancellationToken cancellation)
     {
@@ -23,7 +24,10 @@ public sealed class HeldSkip(AdminClient admin, string group, TopicPartition par
         return new(skip, hold, [.. skip.Offsets.Warnings.Where(warning => warning != running), paused]);
     }
 
-    /// <summary>If a member hangs, this fails and the pause stays, so that a second try succeeds when that member is gone.</summary>
+    /// <summary>
+    /// Skips the record, pausing the group if planned. If a member hangs, this fails and leaves the group paused; retry once that member is
+    /// gone.
+    /// </summary>
     public async Task ApplyAsync(HeldSkipPlan plan)
     {
         if (plan.Hold is null)

@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Cancels the delayed, repeating or prepared messages of an exchange that have one id, unless they become due first.</summary>
 public sealed class MessageCancellation(AdminClient admin)
 {
-    /// <summary>A plan lists so many messages of each partition. The others with the id are cancelled, too.</summary>
+    /// <summary>The maximum number of messages that a plan lists per partition. Unlisted messages with the id are also cancelled.</summary>
     private const int ListedMax = 100;
 
     public async Task<CancellationPlan> PlanAsync(string exchangeName, string id)

@@ -16,6 +16,7 @@ public sealed class MessageSkip(AdminClient admin, string group, TopicPartition 
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
+    /// <summary>Selects the message to skip, and determines where its copy goes.</summary>
     /// <param name="offset">The message that a preview has shown; null for the one that has failed most often.</param>
     public async Task<MessageSkipPlan> PlanAsync(long? offset, CancellationToken cancellation)
     {
@@ -66,6 +67,7 @@ public sealed class MessageSkip(AdminClient admin, string group, TopicPartition 
             : null;
 }
 
+/// <summary>The message to skip, and the effects of skipping it.</summary>
 /// <param name="Targets">The queues or the topic that receive the message; empty if it is discarded.</param>
 /// <param name="Moves">The offset that a consumer group commits; empty for a queue.</param>
 public sealed record MessageSkipPlan(

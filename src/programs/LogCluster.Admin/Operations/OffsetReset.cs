@@ -16,7 +16,10 @@ public sealed class OffsetReset(AdminClient admin, string group)
     public async Task<OffsetPlan> PlanAsync(IReadOnlyCollection<TopicPartition> selected, OffsetPosition to) =>
         await PlanAsync(await admin.Records.ResolveAsync(to, await SelectAsync(selected)));
 
-    /// <summary>Refuses an offset outside of its log, where members would fall back to their <c>auto.offset.reset</c>.</summary>
+    /// <summary>
+    /// Plans a reset to the given offsets. Refuses an offset outside of its log, where members would fall back to their
+    /// <c>auto.offset.reset</c>.
+    /// </summary>
     public async Task<OffsetPlan> PlanAsync(IReadOnlyDictionary<TopicPartition, long> wanted)
     {
         var logs = await admin.Records.OpenAsync([.. wanted.Keys], isCommittedOnly: false);
@@ -113,6 +116,7 @@ public sealed record OffsetPlan(string Group, IReadOnlyList<OffsetMove> Moves, I
             throw new AdminException($"Group {Group} has committed other offsets since the preview, so nothing was changed. Try again.");
     }
 
+    /// <summary>Returns warnings about the records that the offset changes would skip or redeliver.</summary>
     /// <param name="queues">Null unless it is a share group.</param>
     private static async Task<List<PlanWarning>> ForecastAsync(
         AdminClient admin,

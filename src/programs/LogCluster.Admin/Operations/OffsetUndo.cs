@@ -4,9 +4,10 @@ using LogCluster.Admin.Positions;
 
 namespace LogCluster.Admin.Operations;
 
-/// <summary>Takes back the last reset or deletion of a group's offsets. A second undo takes back the first.</summary>
+/// <summary>Reverts the last reset or deletion of a group's offsets. A second undo reverts the first.</summary>
 public sealed class OffsetUndo(AdminClient admin, string group)
 {
+    /// <summary>Plans reverting the group's last offset reset or deletion.</summary>
     /// <param name="expectedTimeMs">The time of the change that a preview has shown. Another change is refused.</param>
     public async Task<UndoPlan> PlanAsync(long? expectedTimeMs, CancellationToken cancellation)
     {

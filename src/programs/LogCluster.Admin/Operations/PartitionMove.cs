@@ -8,7 +8,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Begins to move partitions to the brokers of a list, or cancels such a move. The controller completes it.</summary>
 public sealed class PartitionMove(AdminClient admin, IReadOnlyCollection<TopicPartition> partitions)
 {
-    /// <summary>Refuses a move that could not end.</summary>
+    /// <summary>Plans a reassignment, and rejects it if it could never complete.</summary>
     /// <param name="brokers">The new replicas, the preferred leader first. None keeps the current ones.</param>
     public async Task<PartitionMovePlan> PlanAsync(IReadOnlyList<int> brokers)
     {

@@ -13,7 +13,7 @@ public abstract record PlanWarning
     /// <summary>The operation pauses the group for a moment, and first commits the log start in partitions without a commit.</summary>
     public sealed record GroupPaused(IReadOnlyList<TopicPartition> Uncommitted) : PlanWarning;
 
-    /// <summary>So many partitions have fewer in-sync replicas than a new min.insync.replicas.</summary>
+    /// <summary>Some partitions have fewer in-sync replicas than the new min.insync.replicas.</summary>
     public sealed record TooFewInSync(int PartitionCount) : PlanWarning;
 
     public sealed record ReplicasCopied(long Bytes) : PlanWarning;
@@ -30,16 +30,17 @@ public abstract record PlanWarning
         public bool MaySkipFewer { get; init; }
     }
 
-    /// <summary>The coordinator of a share group forgets in a reset what is finished, so up to so many records come again.</summary>
+    /// <summary>The reset discards a share group's acknowledgements, so up to <c>CountMax</c> records are redelivered.</summary>
     public sealed record FinishedRecordsForgotten(long CountMax) : PlanWarning;
 
     public sealed record ChangeUndone(OffsetChange Change) : PlanWarning;
 
-    /// <summary>The group has left the offsets of the change to be undone: by reading on, or by a reset that looked like that.</summary>
+    /// <summary>The group's offsets have moved since the change to undo, through consumption or a reset that resembles it.</summary>
     public sealed record MovedSinceChange : PlanWarning;
 
     public sealed record NeverHadMembers : PlanWarning;
 
+    /// <summary>The operation deletes records.</summary>
     /// <param name="IsPartial">Some leaders do not respond, so their records are not counted.</param>
     public sealed record RecordsDeleted(long Count, int PartitionCount, bool IsPartial = false) : PlanWarning
     {
@@ -47,6 +48,7 @@ public abstract record PlanWarning
         public bool HasBackup { get; init; }
     }
 
+    /// <summary>How much of a topic the backup contains, and how long the backup retains it.</summary>
     /// <param name="AgeSeconds">Null if the backup does not have the topic yet.</param>
     /// <param name="NewerCount">The records that it lacks; null if that is not known.</param>
     public sealed record TopicInBackup(string Topic, double? AgeSeconds, long? NewerCount, long RetentionMs) : PlanWarning;
@@ -58,7 +60,7 @@ public abstract record PlanWarning
     /// <summary>A trim passes a group's committed offset, so its consumers apply <c>auto.offset.reset</c>.</summary>
     public sealed record GroupOvertaken(string Group) : PlanWarning;
 
-    /// <summary>So many groups could not be described, and may lose offsets too.</summary>
+    /// <summary>Some groups could not be described, and may also lose offsets.</summary>
     public sealed record GroupsUnchecked(int Count) : PlanWarning;
 
     /// <summary>This partition of <c>__consumer_offsets</c> has no leader, so its groups are unknown.</summary>
@@ -66,6 +68,7 @@ public abstract record PlanWarning
 
     public sealed record ExchangeAffected(string Exchange) : PlanWarning;
 
+    /// <summary>The new value of a setting may delete records.</summary>
     /// <param name="ExpiringCount">The number of records that a new retention time has passed already; null for other settings.</param>
     public sealed record SettingDeletes(string Key, long? ExpiringCount) : PlanWarning;
 
@@ -87,11 +90,13 @@ public abstract record PlanWarning
 
     public sealed record RedrivenLettersEnded : PlanWarning;
 
+    /// <summary>The operation purges the ready messages of a queue.</summary>
     /// <param name="KeptCount">The unacknowledged messages, which stay with their consumers.</param>
     public sealed record MessagesPurged(long Count, long KeptCount) : PlanWarning;
 
     public sealed record UnacknowledgedMoved(long Count) : PlanWarning;
 
+    /// <summary>The operation deletes a queue and its messages.</summary>
     /// <param name="MessageCount">Null if it is not known.</param>
     public sealed record QueueDeleted(string Queue, long? MessageCount, int ConsumerCount) : PlanWarning;
 

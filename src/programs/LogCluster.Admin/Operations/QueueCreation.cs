@@ -11,7 +11,7 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
-    /// <summary>Refuses a name that is taken, and an exchange that does not exist.</summary>
+    /// <summary>Plans the queue's creation. Rejects a name that is in use, and a binding to a missing exchange.</summary>
     public async Task<CreationPlan> PlanAsync()
     {
         if (queue.Name.Length == 0)
@@ -92,5 +92,5 @@ public sealed class QueueCreation(AdminClient admin, NewQueue queue)
 /// <param name="Bindings">Each as EXCHANGE or EXCHANGE:KEY.</param>
 public sealed record NewQueue(string Name, string? Vhost, string? Topic, IReadOnlyDictionary<string, string> Settings, string[] Bindings);
 
-/// <summary>An AMQP queue has a virtual host, and a share group a topic.</summary>
+/// <summary>Where a new queue is created: in a virtual host for AMQP, or on a topic for a share group.</summary>
 public sealed record CreationPlan(string Vhost, string? Topic, bool CreatesTopic);

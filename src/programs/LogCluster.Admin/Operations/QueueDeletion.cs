@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Deletes a declared queue with its messages, or a share group without its topics.</summary>
 public sealed class QueueDeletion(AdminClient admin, QueueInfo queue)
 {
-    /// <summary>Refuses a share group that has members.</summary>
+    /// <summary>Returns the warnings for the deletion. Rejects a share group that has members.</summary>
     public IReadOnlyList<PlanWarning> Plan()
     {
         var figures = queue.Figures;

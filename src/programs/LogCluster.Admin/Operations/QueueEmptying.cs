@@ -8,16 +8,18 @@ using LogCluster.Records;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// Takes the messages out of a queue: it purges them, or moves them into another queue. That covers all that the queue has when the plan is
-/// applied. Except in a purge of AMQP, it holds running consumers meanwhile.
+/// Purges a queue's messages or moves them to another queue, including all that are present when the plan is applied. Running consumers are
+/// paused meanwhile, except during an AMQP purge.
 /// </summary>
 /// <param name="target">Null for a purge.</param>
 public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo? target)
 {
-    /// <summary>A move ends the messages that it has copied after so many, so a failure doubles no more.</summary>
+    /// <summary>
+    /// The maximum number of messages that a move copies before discarding the originals. This limits duplicates after a failure.
+    /// </summary>
     private const int StepMessagesMax = 1_000;
 
-    /// <summary>A step must also end within the moment that Ctrl-C leaves it.</summary>
+    /// <summary>The maximum bytes per step, so that a step finishes within the grace period after Ctrl-C.</summary>
     private static int StepBytesMax => Knob.Of(4 << 20);
 
     private bool IsAmqpPurge => target is null && queue.IsDeclared;
@@ -54,8 +56,8 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
     }
 
     /// <summary>
-    /// Returns the number of messages. A move copies and then ends them in steps, so a failure loses none and may double one step. A
-    /// cancellation completes the step.
+    /// Purges or moves the messages, and returns their count. A move copies and then discards in steps, so a failure loses nothing but may
+    /// duplicate one step. Cancellation waits for the current step.
     /// </summary>
     public async Task<long> ApplyAsync(EmptyingPlan plan, CancellationToken cancellation)
     {
@@ -101,7 +103,9 @@ public sealed class QueueEmptying(AdminClient admin, QueueInfo queue, QueueInfo?
             ),
         ];
 
-    /// <summary>Throws at the first message for which the queue has no room. It would drop others for that, or pass its limit.</summary>
+    /// <summary>
+    /// Reads the messages to move, and throws at the first that does not fit. The target would otherwise drop messages or exceed its limit.
+    /// </summary>
     private async IAsyncEnumerable<ConsumedRecord> ReadFittingAsync(OpenMessages messages, QueueInfo into)
     {
         var (count, bytes) = (into.Figures.Ready ?? 0, 0L);

@@ -9,6 +9,7 @@ namespace LogCluster.Admin.Operations;
 /// </summary>
 internal static class QueueForecast
 {
+    /// <summary>Returns warnings about the records that a share group reset skips or redelivers.</summary>
     /// <param name="moves">Each has both offsets.</param>
     /// <param name="queues">The positions of the group, with their outlines.</param>
     /// <param name="ends">The end offsets of the logs.</param>

@@ -9,8 +9,8 @@ using LogCluster.Admin.Topics;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// A <see cref="Redrive"/> of the dead letters in a queue, which then leave it. For a share group with a dead-letter topic, it sends back
-/// those that the group has given up.
+/// Runs a <see cref="Redrive"/> of a queue's dead letters, and removes them from that queue. For a share group with a dead-letter topic, it
+/// redrives the records that the group dead-lettered.
 /// </summary>
 /// <param name="filter">Its origin is a topic.</param>
 public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterFilter filter)
@@ -40,7 +40,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
         }
     }
 
-    /// <summary>Returns the number of letters that were sent.</summary>
+    /// <summary>Runs the redrive, and returns the number of dead letters sent.</summary>
     public async Task<long> ApplyAsync(RedrivePlan plan, CancellationToken cancellation)
     {
         var query = await QueryAsync();
@@ -58,7 +58,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
             throw new AdminException($"The dead letters of {queue.Name} are in the queue {own.Name}. Redrive that queue instead.");
     }
 
-    /// <summary>The letters are the queue's own messages, and no consumer will take them.</summary>
+    /// <summary>Returns whether to discard the redriven dead letters: they are the queue's own messages, and it has no consumers.</summary>
     private bool EndsLetters(DeadLetterQuery query) => query.Queue is not null && queue.Figures is { Consumers: 0, Ready: > 0 };
 
     private async Task<DeadLetterQuery> QueryAsync()
@@ -73,7 +73,7 @@ public sealed class QueueRedrive(AdminClient admin, QueueInfo queue, DeadLetterF
             : throw new AdminException($"The queue {queue.Name} has no dead-letter topic, and does not read exactly one partition.");
     }
 
-    /// <summary>Ends the letters up to the first one that has not been sent back.</summary>
+    /// <summary>Discards the dead letters that precede the first one not yet redriven.</summary>
     private async Task EndRedrivenAsync(DeadLetterQuery query, CancellationToken cancellation)
     {
         var ends = new Dictionary<TopicPartition, long>();

@@ -8,11 +8,12 @@ using LogCluster.Records;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// Moves a group past its next record in a partition, and may keep that record as a dead letter. A share group works on many records at
-/// once, so there it ends the one that has failed most often, or any other, and leaves the rest as they are.
+/// Skips a group's next record in a partition, optionally saving it as a dead letter. In a share group, it discards only one record: by
+/// default, the record that has failed most often.
 /// </summary>
 public sealed class RecordSkip(AdminClient admin, string group)
 {
+    /// <summary>Selects the record to skip, and plans the offset change.</summary>
     /// <param name="offset">The record to skip; null for the usual one. Unless it is a share group, that must be the next record.</param>
     public async Task<SkipPlan> PlanAsync(TopicPartition partition, long? offset, string? deadLetterTopic, CancellationToken cancellation)
     {
@@ -39,7 +40,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
         return new(record, deadLetters, plan with { IsRelative = true });
     }
 
-    /// <summary>Writes the dead letter first, so that a failure in between loses no record.</summary>
+    /// <summary>Skips the record. Any dead letter is written first, so that a failure in between loses nothing.</summary>
     public async Task ApplyAsync(SkipPlan plan)
     {
         await plan.Offsets.RequireApplicableAsync(admin);
@@ -51,6 +52,7 @@ public sealed class RecordSkip(AdminClient admin, string group)
             await admin.Commits.CommitAsync(group, plan.Offsets.Moves.ToDictionary(move => move.Partition, move => move.To!.Value));
     }
 
+    /// <summary>Selects the share group record to skip.</summary>
     /// <param name="isByLeader">The queue leader skips the record. Only it can reach into a backlog with priorities.</param>
     internal async Task<ConsumedRecord> ChooseInQueueAsync(
         TopicPartition partition,
@@ -114,6 +116,6 @@ public sealed class RecordSkip(AdminClient admin, string group)
 /// <summary>The record that a group skips, the topic for its copy if there is one, and the move past it.</summary>
 public sealed record SkipPlan(ConsumedRecord Record, TopicInfo? DeadLetters, OffsetPlan Offsets)
 {
-    /// <summary>A share group ends the record itself, so the plan has no move.</summary>
+    /// <summary>Whether the group is a share group, which discards the record without an offset change.</summary>
     internal bool IsOfQueue { get; init; }
 }

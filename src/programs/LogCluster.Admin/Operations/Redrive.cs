@@ -120,7 +120,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         }
     }
 
-    /// <summary>A letter that has arrived since the plan must not lead to an origin of which that has not warned.</summary>
+    /// <summary>Throws if a dead letter that arrived after planning has an origin that the plan did not warn about.</summary>
     private void RequirePlanned(RedrivePlan plan, List<DeadLetter> letters)
     {
         if (plan.Warnings.OfType<PlanWarning.OriginsFromHeaders>().FirstOrDefault() is not { Origins: var origins })
@@ -196,7 +196,7 @@ public sealed class Redrive(AdminClient admin, DeadLetterQuery query, string? ta
         }
     }
 
-    /// <summary>Returns the offsets of the letters that were refused.</summary>
+    /// <summary>Sends dead letters to their targets, and returns the offsets of those rejected.</summary>
     private async Task<List<long>> SendAsync(List<DeadLetter> letters, List<DeadLetter> unverified, Action<long> onSent)
     {
         var refused = await _sender.SendAsync(letters, TargetOf);

@@ -49,7 +49,10 @@ public sealed class SettingsChange(AdminClient admin, ResourceName resource)
             _ => false,
         };
 
-    /// <summary>A partition never needs more in-sync replicas than it has replicas.</summary>
+    /// <summary>
+    /// Counts the partitions that would reject writes under a new min.insync.replicas. A partition never needs more in-sync replicas than
+    /// it has replicas.
+    /// </summary>
     private async Task<int> CountUnwritableAsync(IReadOnlyList<ConfigChange> changes)
     {
         var wanted = changes.FirstOrDefault(change => change.Name == "min.insync.replicas")?.Value;

@@ -58,7 +58,9 @@ public sealed class TopicDeletion(AdminClient admin)
     /// <summary>Deletes as many topics as it can, and returns the outcome for each.</summary>
     public Task<List<TopicOutcome>> ApplyAsync(DeletionPlan plan) => admin.Topics.DeleteAsync(plan.Topics);
 
-    /// <summary>Empty without a backup, and for a caller that may not describe the cluster.</summary>
+    /// <summary>
+    /// Reports what the backup contains of each topic. Empty without a backup, and for a caller that may not describe the cluster.
+    /// </summary>
     private async Task<List<PlanWarning.TopicInBackup>> FindCopiesAsync(IReadOnlyList<TopicExtent> extents)
     {
         if (extents.Any(extent => extent.Topic.IsInternal) || await admin.Backups.TryDescribeAsync() is not { Address.Length: > 0 } backup)

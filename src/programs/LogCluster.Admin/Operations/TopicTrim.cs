@@ -9,14 +9,21 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Deletes the oldest records of partitions, by moving their log start offsets forward.</summary>
 public sealed class TopicTrim(AdminClient admin)
 {
-    /// <summary>Full disks stall the high watermark until a trim frees them, so the trim cannot wait for it.</summary>
+    /// <summary>
+    /// An offset client that accepts a stalled high watermark. Full disks stall the high watermark until a trim frees them, so the trim
+    /// cannot wait for it.
+    /// </summary>
     private readonly OffsetClient _offsets = new(admin.Cluster) { AcceptsStalledEnd = true };
 
+    /// <summary>Plans deleting the records before a position in each partition.</summary>
     /// <param name="to">The first record to keep.</param>
     public async Task<TrimPlan> PlanAsync(IReadOnlyCollection<TopicPartition> partitions, OffsetPosition to) =>
         await PlanAsync(await new RecordClient(admin.Cluster, _offsets).ResolveAsync(to, partitions));
 
-    /// <summary>Refuses an offset beyond the end of its log, which is more likely a typo than a wish to delete everything.</summary>
+    /// <summary>
+    /// Plans deleting the records below the given offsets. Refuses an offset beyond the end of its log, which is more likely a typo than a
+    /// wish to delete everything.
+    /// </summary>
     public async Task<TrimPlan> PlanAsync(SortedDictionary<TopicPartition, long> targets)
     {
         var ends = await _offsets.FindAsync(targets.Keys, OffsetClient.Latest);

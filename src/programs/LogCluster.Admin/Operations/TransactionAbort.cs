@@ -6,6 +6,7 @@ namespace LogCluster.Admin.Operations;
 /// <summary>Has the coordinator abort the open transaction of an id, which fences its producer.</summary>
 public sealed class TransactionAbort(AdminClient admin)
 {
+    /// <summary>Finds the open transaction of a transactional id, and plans its abort.</summary>
     /// <param name="expectedStartMs">The start of the transaction that a preview has shown. A later transaction is refused.</param>
     public async Task<AbortPlan> PlanAsync(string id, long? expectedStartMs = null)
     {

@@ -16,7 +16,7 @@ namespace LogCluster.Admin.Operations;
 /// <param name="trustsName">False for a topic of AMQP, whose name a client chooses without any permission on that of a topic.</param>
 internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? confirmed, bool trustsName)
 {
-    /// <summary>Headers choose among the trusted origins, and their writers may have no permission on those.</summary>
+    /// <summary>Whether record headers select among the trusted origins, on which the headers' writers may have no permission.</summary>
     public bool RestsOnHeaders => confirmed is not null;
 
     public static async Task<TrustedOrigins> FindAsync(AdminClient admin, DeadLetterQuery query)
@@ -56,7 +56,10 @@ internal sealed class TrustedOrigins(string deadLetterTopic, HashSet<string>? co
             );
     }
 
-    /// <summary>The suffix counts too, because the caller may lack the permission to read the settings of the topic.</summary>
+    /// <summary>
+    /// Returns whether a topic may belong to an AMQP queue. The suffix counts too, because the caller may lack the permission to read the
+    /// settings of the topic.
+    /// </summary>
     private static async Task<bool> MayBeOfAmqpAsync(AdminClient admin, string topic) =>
         (await admin.Configs.ReadTopicsAsync([topic], "amqp.queue.id")).Any(setting => setting.Value.Length > 0)
         || (topic.EndsWith("-queue", StringComparison.Ordinal) && await new ManagementClient(admin.Cluster).IsServedAsync());

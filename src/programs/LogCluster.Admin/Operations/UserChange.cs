@@ -34,13 +34,17 @@ public sealed class UserChange(AdminClient admin, string user)
         return new(action, []);
     }
 
+    /// <summary>Creates, updates or deletes the user as planned.</summary>
     /// <param name="password">A deletion needs none.</param>
     public Task ApplyAsync(UserPlan plan, string password = "") =>
         plan.Action == UserAction.Delete ? admin.Users.DeleteAsync(user)
         : password.Length > 0 ? SetPasswordAsync(password)
         : throw new AdminException("The password is empty.", AdminFault.InvalidInput);
 
-    /// <summary>A user with a RabbitMQ password hash gets a new hash too, so that exported definitions stay complete.</summary>
+    /// <summary>
+    /// Sets the user's SCRAM password. A user with a RabbitMQ password hash gets a new hash too, so that exported definitions stay
+    /// complete.
+    /// </summary>
     private async Task SetPasswordAsync(string password)
     {
         if (await _amqp.TryFindUserAsync(user) is { } known && known["password_hash"] is not null)

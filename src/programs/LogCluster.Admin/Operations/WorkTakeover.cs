@@ -6,12 +6,15 @@ using LogCluster.Admin.Exchanges;
 namespace LogCluster.Admin.Operations;
 
 /// <summary>
-/// Makes the caller the owner of the ownerless work of an exchange or a group, by repeating its settings (decision 0022). It repeats
-/// nothing that has an owner, so an operator lends no permissions to the binding of a tenant.
+/// Makes the caller the owner of an exchange's or group's ownerless deliveries, by reapplying their settings (decision 0022). Deliveries
+/// that have an owner are unchanged, so a tenant's binding never gains an operator's permissions.
 /// </summary>
 public sealed class WorkTakeover(AdminClient admin, ResourceName work)
 {
-    /// <summary>The keys that name standing work. A caller that sets one to its present value takes all that work over.</summary>
+    /// <summary>
+    /// Returns the settings that configure background deliveries. Reapplying a setting's current value makes the caller the owner of its
+    /// deliveries.
+    /// </summary>
     public static string[] KeysOf(ResourceName work) =>
         work.IsTopic ? [ExchangeClient.BindingsKey, ExchangeSource.Key, .. ExchangeClient.SideTopicKeys] : [DeadLetterClient.TopicKey];
 
@@ -24,13 +27,16 @@ public sealed class WorkTakeover(AdminClient admin, ResourceName work)
         return new(topics, [.. settings.Select(setting => RepetitionOf(setting.Name, setting.Value ?? "", topics)).OfType<ConfigChange>()]);
     }
 
-    /// <summary>Throws <see cref="AdminException"/> if the plan is empty, or the caller lacks a permission that the work needs.</summary>
+    /// <summary>
+    /// Takes ownership by reapplying the planned settings. Throws <see cref="AdminException"/> if the plan is empty, or the caller lacks a
+    /// permission that the work needs.
+    /// </summary>
     public Task ApplyAsync(TakeoverPlan plan) =>
         plan.Repetitions.Count > 0
             ? admin.Configs.ApplyAsync(work, plan.Repetitions, validateOnly: false)
             : throw new AdminException($"All background work of {work} already has an owner.");
 
-    /// <summary>Null if the setting names none of these topics.</summary>
+    /// <summary>Returns the change that reapplies a setting for these topics; null if the setting names none of them.</summary>
     private static ConfigChange? RepetitionOf(string key, string value, SortedSet<string> topics)
     {
         if (key == ExchangeClient.BindingsKey)

@@ -57,7 +57,9 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
             ? backlog
             : throw new AdminException($"Group {group} has no backlog in {topic}.");
 
-    /// <summary>The backlog reaches up to the last stable offsets, and has all of a partition without a commit.</summary>
+    /// <summary>
+    /// Finds the backlog's offset ranges, up to the last stable offsets. A partition without a commit is included in full.
+    /// </summary>
     private async Task<ExchangeSource> FindBacklogAsync(bool isStable)
     {
         await admin.Holds.RequireLogClusterAsync(group);
@@ -186,7 +188,9 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
         await EndAsync(exchange);
     }
 
-    /// <summary>Releases the group where it is, and stops copying. The target stays, because its consumers may still run.</summary>
+    /// <summary>
+    /// Resumes the group at its current offsets, and stops copying. The target stays, because its consumers may still run.
+    /// </summary>
     public async Task EndAsync(ExchangeInfo exchange)
     {
         await admin.Holds.ReleaseAsync(group);
@@ -219,7 +223,7 @@ public sealed class BacklogFanOut(AdminClient admin, string group, string topic)
     private static string InTopicName(char letter) =>
         char.IsAsciiLetterOrDigit(letter) || letter is '.' or '-' or '_' ? $"{letter}" : $"_{(int)letter:x}";
 
-    /// <summary>Brokers learn of a new topic a moment after its creation.</summary>
+    /// <summary>Retries a call until the brokers know a newly created topic.</summary>
     private async Task OnceKnownAsync(Func<Task> call)
     {
         for (var delay = new RetryDelay(admin.Cluster.Time, admin.Cluster.Timeout); ; await delay.WaitAsync())

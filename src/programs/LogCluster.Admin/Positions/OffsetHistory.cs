@@ -11,7 +11,7 @@ namespace LogCluster.Admin.Positions;
 /// </summary>
 public sealed class OffsetHistory(AdminClient admin, string group, CancellationToken cancellation)
 {
-    /// <summary>The records of one change have about the same timestamp.</summary>
+    /// <summary>The maximum timestamp difference between the records of one change.</summary>
     private const int SameChangeMs = 100;
 
     private const int StepMsMax = 3_000;
@@ -80,7 +80,8 @@ public sealed class OffsetHistory(AdminClient admin, string group, CancellationT
     }
 
     /// <summary>
-    /// A large deletion takes several steps, and an undo may delete before it commits. Otherwise the later change counts.
+    /// Merges two steps of the same offset change. A large deletion takes several steps, and an undo may delete before it commits.
+    /// Otherwise the later change counts.
     /// </summary>
     private static OffsetChange? Join(OffsetChange? earlier, OffsetChange later)
     {
@@ -166,7 +167,7 @@ public enum ChangeKind
 {
     Commit,
 
-    /// <summary>On Apache Kafka: any commit while the group had no members.</summary>
+    /// <summary>An offset reset. On Apache Kafka, any commit while the group had no members counts as a reset.</summary>
     Reset,
     Deletion,
 }

@@ -12,7 +12,7 @@ public sealed class QueuePublisher(AdminClient admin, QueueInfo queue, IReadOnly
 {
     private RecordProducer? _producer;
 
-    /// <summary>The message may wait in a batch until <see cref="FlushAsync"/>.</summary>
+    /// <summary>Publishes one message, which may wait in a batch until <see cref="FlushAsync"/>.</summary>
     public async Task PublishAsync(byte[] body)
     {
         if (queue.IsDeclared)

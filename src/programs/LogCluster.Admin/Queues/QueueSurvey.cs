@@ -13,7 +13,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
 {
     private readonly ManagementClient _amqp = new(admin.Cluster);
 
-    /// <summary>By name. Share groups have no rates yet; see <see cref="QueueInfo.WithRatesSince"/>.</summary>
+    /// <summary>Lists the queues, sorted by name. Share groups have no rates yet; see <see cref="QueueInfo.WithRatesSince"/>.</summary>
     public async Task<List<QueueInfo>> ListAsync(string? host = null)
     {
         var declared = host is "" ? [] : await _amqp.QueuesAsync(host);
@@ -35,9 +35,7 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
         return [.. queues.OrderBy(queue => queue.Name, StringComparer.Ordinal).ThenBy(queue => queue.Vhost, StringComparer.Ordinal)];
     }
 
-    /// <summary>
-    /// The queue with this name, with its consumers. The name of its group counts, too. Refuses a name that several have.
-    /// </summary>
+    /// <summary>Returns a queue and its consumers, by queue name or group name. Throws if the name is ambiguous.</summary>
     public async Task<QueueInfo> RequireAsync(string name, string? host = null)
     {
         var hosts = host is null ? await HostsOfAsync(name) : [host];
@@ -92,7 +90,9 @@ public sealed class QueueSurvey(AdminClient admin, CancellationToken cancellatio
         };
     }
 
-    /// <summary>Of the declared queues, that of the default virtual host hides the others.</summary>
+    /// <summary>
+    /// Returns the virtual hosts that have a queue of this name. A match in the default virtual host hides other declared queues.
+    /// </summary>
     private async Task<List<string>> HostsOfAsync(string name)
     {
         var named = (await _amqp.QueuesAsync(host: null)).FindAll(queue => queue.Name == name);
@@ -128,12 +128,14 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
 {
     public required QueueFigures Figures { get; init; }
 
-    /// <summary>A list of queues lacks the consumers of AMQP. One queue has those whose connections the caller may see.</summary>
+    /// <summary>
+    /// The queue's consumers. Queue listings omit AMQP consumers; a single queue includes those whose connections the caller may see.
+    /// </summary>
     public required QueueConsumer[] Consumers { get; init; }
 
     public AmqpBindingRow[] Bindings { get; init; } = [];
 
-    /// <summary>Each as NAME=VALUE.</summary>
+    /// <summary>The queue arguments, each as NAME=VALUE.</summary>
     public string[] Arguments { get; init; } = [];
 
     public string? Policy { get; init; }
@@ -160,7 +162,7 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
 
     public bool IsDeclared => Vhost.Length > 0;
 
-    /// <summary>No node meters a share group, so its rates come from two samples.</summary>
+    /// <summary>Returns a copy with throughput calculated from an earlier sample, because nodes do not meter share groups.</summary>
     public QueueInfo WithRatesSince(QueueInfo? former)
     {
         if (IsDeclared || (Totals, former?.Totals) is not ({ } now, { } before) || now.AtMs <= before.AtMs)
@@ -173,7 +175,7 @@ public sealed record QueueInfo(string Vhost, string Name, string? Group, string[
         double Rate(long count) => Math.Round(Math.Max(0, count) * 1000.0 / (now.AtMs - before.AtMs), 1);
     }
 
-    /// <summary>Throws <see cref="AdminException"/> for a temporary queue.</summary>
+    /// <summary>Returns the name of the queue's share group. Throws <see cref="AdminException"/> for a temporary queue.</summary>
     public string RequireGroup() =>
         Group
         ?? throw new AdminException($"The queue {Name} is temporary, so it has no log. It can only be published to, purged and deleted.");

@@ -10,15 +10,17 @@ namespace LogCluster.Admin.Registry;
 /// <summary>Decodes keys and values that name a schema, and encodes JSON. It remembers the schemas. Used by one caller at a time.</summary>
 public sealed class RecordSchemas(RegistryClient registry, TimeProvider time)
 {
-    /// <summary>Plain numbers also begin with a zero, so each record of a topic may seem to have another id.</summary>
+    /// <summary>
+    /// The limit for failed schema lookups. Plain numbers also begin with a zero, so each record of a topic may seem to have another id.
+    /// </summary>
     private const int MissesMax = 1_000;
 
     /// <summary>
-    /// A record may take so much work for each of its bytes, and for a thousand more. So a hostile topic cannot stall a search.
+    /// The decoding budget per record byte, with an allowance of 1,000 extra bytes. It keeps a hostile topic from stalling a search.
     /// </summary>
     private const int StepsPerByte = 500;
 
-    /// <summary>A step of a parser keeps about a byte.</summary>
+    /// <summary>The schema cache limit in parser steps, each of which retains about one byte.</summary>
     private const int KeptStepsMax = 8_000_000;
 
     private static readonly TimeSpan MissTime = TimeSpan.FromSeconds(30);

@@ -33,6 +33,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
             json.EnumerateArray().Select(one => one.GetInt32()).Order().ToList()
         );
 
+    /// <summary>Reads one version of a subject.</summary>
     /// <param name="version">A number, which also finds a softly deleted version, or <see cref="Latest"/>.</param>
     public Task<SchemaVersion> ReadAsync(string subject, string version = Latest) =>
         CallAsync("GET", $"{PathOf(subject)}/versions/{Uri.EscapeDataString(version)}{Deleted(version != Latest)}", VersionOf);
@@ -83,6 +84,7 @@ public sealed class RegistryClient(Func<RegistryCall, Task<RegistryReply>> send)
         return await CallAsync("POST", PathOf(subject), VersionOf, source.AddTo([]));
     }
 
+    /// <summary>Deletes a subject or one of its versions, softly or permanently.</summary>
     /// <param name="version">Null for the whole subject.</param>
     public Task DeleteAsync(string subject, int? version, bool isPermanent) =>
         CallAsync(

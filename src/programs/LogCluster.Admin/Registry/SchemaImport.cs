@@ -14,8 +14,8 @@ public sealed class SchemaImport(RegistryClient source, RegistryClient target)
     public List<string> Warnings { get; } = [];
 
     /// <summary>
-    /// Changes nothing. The target of a reference comes before its referrers. Throws for contexts, rules, and a version or an id that the
-    /// target uses otherwise.
+    /// Plans the import without changing anything. The target of a reference comes before its referrers. Throws for contexts, rules, and a
+    /// version or an id that the target uses otherwise.
     /// </summary>
     public async Task<List<ImportStep>> PlanAsync()
     {

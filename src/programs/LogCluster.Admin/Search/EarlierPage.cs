@@ -6,7 +6,7 @@ namespace LogCluster.Admin.Search;
 /// <summary>One step backwards through a topic: the last matches before an offset in each partition.</summary>
 public static class EarlierPage
 {
-    /// <summary>A search reads about so many offsets in a step.</summary>
+    /// <summary>The approximate number of offsets that a search reads per step.</summary>
     private const int SearchedOffsets = 5_000;
 
     /// <summary>Returns the matches, the offsets before which the next step reads, and the counts of a <see cref="RecordPage"/>.</summary>

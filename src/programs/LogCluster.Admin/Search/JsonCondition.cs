@@ -13,7 +13,7 @@ public sealed partial class JsonCondition
     public const string Help =
         "use a path such as customer.id, items[0].sku, items[*].sku or ['a name.with dots'], then one = and the value.";
 
-    /// <summary>A name, an index, or neither for any element.</summary>
+    /// <summary>The path segments. Each has a name, an index, or neither to match any element.</summary>
     private readonly (string? Name, int? Index)[] _path;
     private readonly string _text;
 
@@ -33,7 +33,10 @@ public sealed partial class JsonCondition
         }
     }
 
-    /// <summary>Null for a path that <see cref="Help"/> does not describe, such as a filter, or for ==. It would never match.</summary>
+    /// <summary>
+    /// Parses a condition. Returns null for == or a path that <see cref="Help"/> does not describe, such as a filter, because neither would
+    /// ever match.
+    /// </summary>
     public static JsonCondition? TryParse(string path, string value)
     {
         var steps = path switch

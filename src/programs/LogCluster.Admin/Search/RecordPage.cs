@@ -4,8 +4,8 @@ using LogCluster.Admin.Logs;
 namespace LogCluster.Admin.Search;
 
 /// <summary>
-/// One step through a topic. It ends after some matches in each partition or a moment, so a caller shows progress and holds nothing between
-/// steps.
+/// One page of a topic scan, limited by time and by matches per partition. A caller can show progress, and needs no resources between
+/// pages.
 /// </summary>
 /// <param name="Next">Where the next step begins.</param>
 /// <param name="LeftCount">The offsets after that.</param>
@@ -16,7 +16,7 @@ public sealed record RecordPage(List<ConsumedRecord> Records, SortedDictionary<T
     private const int BytesMax = 8 << 20;
     private static readonly TimeSpan DurationMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>The share of each of so many partitions in a page.</summary>
+    /// <summary>Returns how many records each partition may contribute to a page.</summary>
     public static int ShareOf(int partitionCount) => Math.Max(ShareMin, UsualRecords / Math.Max(1, partitionCount));
 
     /// <summary>Reads one page, including open and aborted transactions. An offset outside its log stands for the nearer end.</summary>

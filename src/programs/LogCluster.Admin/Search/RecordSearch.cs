@@ -31,7 +31,7 @@ public sealed class RecordSearch
     /// <summary>The values that seem to name a schema, but that a search for text or fields could not look into.</summary>
     public long UndecodedCount { get; private set; }
 
-    /// <summary>The reason for the last of them; null without a registry.</summary>
+    /// <summary>Why the last undecoded value could not be decoded; null without a registry.</summary>
     public string? DecodingFault { get; private set; }
 
     /// <summary>Where the default partitioners of Java (murmur2) and of librdkafka (CRC-32) put a key.</summary>
@@ -108,7 +108,7 @@ public sealed partial record RecordFilter
         && Headers.All(wanted => HasHeader(record, name => name == wanted.Key, wanted.Value))
         && (Fields.Count == 0 || HasFields(record.ReadableValue));
 
-    /// <summary>A decoded string also matches without its quotes.</summary>
+    /// <summary>Returns whether a decoded key matches the key filter. A decoded string also matches without its quotes.</summary>
     private bool IsKey(byte[]? json) =>
         json is not null && (Key.AsSpan().SequenceEqual(json) || (json is [(byte)'"', ..] && JsonElement.Parse(json).ValueEquals(Key)));
 
@@ -137,7 +137,7 @@ public sealed partial record RecordFilter
         return true;
     }
 
-    /// <summary>RFC 8259, section 7. Each of these means the same in a regular expression.</summary>
+    /// <summary>Matches JSON escape sequences (RFC 8259, section 7), which mean the same in a regular expression.</summary>
     [GeneratedRegex("""(?:\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt]))+""", RegexOptions.None, matchTimeoutMilliseconds: 10_000)]
     private static partial Regex JsonEscapes();
 

@@ -198,12 +198,14 @@ public sealed class RecordTrace(AdminClient admin, CancellationToken cancellatio
 /// <summary>A fact about a record, or about one of its copies. Immutable.</summary>
 public abstract record TraceStep(ConsumedRecord Record)
 {
+    /// <summary>The record was written to its partition.</summary>
     /// <param name="IsCommitted">Null while its transaction, or an earlier one, is open.</param>
     public sealed record Written(ConsumedRecord Record, string? TransactionalId, bool? IsCommitted) : TraceStep(Record);
 
     /// <summary>The value names a schema.</summary>
     public sealed record Decoded(ConsumedRecord Record, SchemaContent Value) : TraceStep(Record);
 
+    /// <summary>A group's progress relative to the record.</summary>
     /// <param name="Attempts">Of a share group; 0 if they are unknown.</param>
     public sealed record Read(ConsumedRecord Record, string Group, bool HasPassed, long? Committed, int Attempts) : TraceStep(Record);
 

@@ -6,7 +6,10 @@ namespace LogCluster.Admin.Search;
 /// <summary>Measures the logs of topics, as far as their leaders respond.</summary>
 public static class TopicSurvey
 {
-    /// <summary>Returns the topics in their order. Sizes are unknown to a user who may not describe the cluster.</summary>
+    /// <summary>
+    /// Measures the offsets and sizes of topics, and returns them in the given order. Sizes are unknown to a user who may not describe the
+    /// cluster.
+    /// </summary>
     public static async Task<List<TopicExtent>> RunAsync(AdminClient admin, IReadOnlyCollection<TopicInfo> topics, bool withSizes = true)
     {
         var places = topics.SelectMany(topic => topic.Places).ToList();

@@ -23,7 +23,7 @@ public sealed class AclClient(Cluster cluster)
         return response.Body.ErrorCode != ErrorCode.SecurityDisabled;
     }
 
-    /// <summary>An ACL that exists is no error. If one is invalid, the others are added all the same.</summary>
+    /// <summary>Creates ACLs. An existing ACL is not an error, and an invalid ACL does not prevent the others.</summary>
     public async Task AddAsync(IReadOnlyList<Acl> acls)
     {
         using var response = await (await cluster.ControllerAsync()).SendAsync(
@@ -33,7 +33,7 @@ public sealed class AclClient(Cluster cluster)
             result.ErrorCode.ThrowIfError($"Adding '{acl}'", result.ErrorMessage);
     }
 
-    /// <summary>Returns the ACLs that were deleted.</summary>
+    /// <summary>Deletes the ACLs that match the filters, and returns them.</summary>
     public async Task<IReadOnlyList<Acl>> DeleteAsync(IEnumerable<AclFilter> filters)
     {
         using var response = await (await cluster.ControllerAsync()).SendAsync(
@@ -62,7 +62,9 @@ public sealed class AclClient(Cluster cluster)
             throw new AdminException($"There is no ACL '{missing}'.", AdminFault.AclUnknown);
     }
 
-    /// <summary>Decides with the code of a node, from the cluster's ACLs and the settings of one broker.</summary>
+    /// <summary>
+    /// Predicts an authorization decision, by running the node's authorizer on the cluster's ACLs and one broker's settings.
+    /// </summary>
     public async Task<AccessCheck> CheckAsync(Caller caller, AclOperation operation, Resource resource)
     {
         var acls = await ListAsync(new AclFilter(resource.Type, resource.Name, PatternType.Match));

@@ -19,7 +19,7 @@ public sealed class QuotaClient(Cluster cluster)
         return [.. quotas.OrderBy(quota => quota.Entity, QuotaEntity.Order).ThenBy(quota => quota.Key, StringComparer.Ordinal)];
     }
 
-    /// <summary>Makes all changes or none. A null rate removes the quota.</summary>
+    /// <summary>Changes an entity's quotas atomically. A null rate removes the quota.</summary>
     public async Task ChangeAsync(QuotaEntity entity, IReadOnlyList<(string Key, double? Rate)> changes)
     {
         if (changes.Any(change => change.Rate is not null))

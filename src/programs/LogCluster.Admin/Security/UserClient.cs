@@ -47,7 +47,9 @@ public sealed class UserClient(Cluster cluster)
         return response.Body.Tokens.Exists(token => token.PrincipalName == user);
     }
 
-    /// <summary>Creates the user if necessary. Each mechanism needs its own request, so repeat the call after a failure.</summary>
+    /// <summary>
+    /// Sets a user's password, and creates the user if necessary. Each mechanism needs its own request, so repeat the call after a failure.
+    /// </summary>
     public async Task SetPasswordAsync(string user, string password)
     {
         // One connection for all: a new one might have to authenticate with the password that has just changed.
@@ -69,7 +71,9 @@ public sealed class UserClient(Cluster cluster)
         }
     }
 
-    /// <summary>A user that does not exist is no error. Its open connections stay.</summary>
+    /// <summary>
+    /// Deletes a user's SCRAM credentials. A missing user is not an error. This call does not itself close the user's connections.
+    /// </summary>
     public async Task DeleteAsync(string user)
     {
         var controller = await cluster.ControllerAsync();

@@ -90,7 +90,7 @@ public sealed class TopicClient(Cluster cluster)
         response.Body.Results[0].ErrorCode.ThrowIfError($"Topic {topic}", response.Body.Results[0].ErrorMessage);
     }
 
-    /// <summary>Returns the partitions that could not be trimmed, with the reasons.</summary>
+    /// <summary>Deletes the records below the given offsets. Returns the partitions that failed, with the reasons.</summary>
     internal async Task<SortedDictionary<TopicPartition, string>> TrimAsync(SortedDictionary<TopicPartition, long> targets)
     {
         var failed = new SortedDictionary<TopicPartition, string>();

@@ -6,7 +6,9 @@ namespace LogCluster.Admin.Transactions;
 /// <summary>Finds and ends transactions that are open in a partition without a coordinator that would end them.</summary>
 public sealed class HangingTransactions(Cluster cluster, TransactionClient transactionClient)
 {
-    /// <summary>A transaction that moves to another coordinator is unknown for a moment.</summary>
+    /// <summary>
+    /// The delay before a transaction is confirmed as hanging. A transaction that moves to another coordinator is unknown for a moment.
+    /// </summary>
     private static readonly TimeSpan Confirmation = TimeSpan.FromSeconds(1);
 
     /// <summary>
@@ -67,7 +69,9 @@ public sealed class HangingTransactions(Cluster cluster, TransactionClient trans
         return open.FindAll(transaction => transaction.Known is not { } known || known.OpenSeconds > longestTimeout.TotalSeconds);
     }
 
-    /// <summary>A transaction counts as unknown only if every coordinator was there to be asked.</summary>
+    /// <summary>
+    /// Finds the open transactions. If one is unknown to the coordinators, requires all coordinators to be available and checks again.
+    /// </summary>
     private async Task<List<OpenTransaction>> FindForCertainAsync(IReadOnlyCollection<TopicPartition> partitions)
     {
         var open = await FindAsync(partitions);

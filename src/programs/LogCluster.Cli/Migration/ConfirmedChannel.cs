@@ -11,7 +11,9 @@ internal sealed class ConfirmedChannel
 {
     private readonly ConcurrentDictionary<ulong, TaskCompletionSource<bool>> _open = new();
 
-    /// <summary>A return does not name its publish, so no later confirm counts.</summary>
+    /// <summary>
+    /// Whether the broker has returned a message. A return does not identify its publish, so later confirms cannot be trusted.
+    /// </summary>
     private volatile bool _hasReturned;
 
     public ConfirmedChannel(IChannel channel)
@@ -25,7 +27,9 @@ internal sealed class ConfirmedChannel
 
     public IChannel Channel { get; }
 
-    /// <summary>Completes when the message is sent. The inner task then says whether a queue has it.</summary>
+    /// <summary>
+    /// Publishes a message. The outer task completes when it is sent, and the inner task reports whether a queue accepted it.
+    /// </summary>
     public async Task<Task<bool>> PublishAsync(string exchange, string key, BasicProperties properties, ReadOnlyMemory<byte> body)
     {
         var confirm = _open[await Channel.GetNextPublishSequenceNumberAsync()] = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -11,17 +11,17 @@ using RabbitMQ.Client.Exceptions;
 namespace LogCluster.Cli.Migration;
 
 /// <summary>
-/// One end of a move, RabbitMQ or LogCluster, through AMQP and the management API. Throws <see cref="AdminException"/>, whose message never
-/// has the password.
+/// The source or target of a migration: RabbitMQ or LogCluster, accessed through AMQP and the management API. Throws
+/// <see cref="AdminException"/>, whose message never has the password.
 /// </summary>
 internal sealed class MigrationEndpoint : IDisposable
 {
-    /// <summary>From 5672 to 15672, and with TLS from 5671 to 15671.</summary>
+    /// <summary>The distance from the AMQP port to the management port: 5672 to 15672, or 5671 to 15671 with TLS.</summary>
     private const int ApiPortOffset = 10_000;
 
     private const string ConnectionName = "logctl migrate";
 
-    /// <summary>An import creates its queues before it responds.</summary>
+    /// <summary>The timeout of a management API call. An import creates its queues before it responds.</summary>
     private static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(30);
 
     private readonly ConnectionFactory _amqp;
@@ -29,6 +29,7 @@ internal sealed class MigrationEndpoint : IDisposable
     private readonly string _loginAdvice;
     private readonly string _apiOption;
 
+    /// <summary>Configures the AMQP and management API clients for one broker.</summary>
     /// <param name="password">Replaces that of the address; null for none.</param>
     /// <param name="loginAdvice">The sentence that follows a refused authentication.</param>
     /// <param name="apiOption">The option that names the management API of this end.</param>
@@ -120,6 +121,7 @@ internal sealed class MigrationEndpoint : IDisposable
         await CallAsync(HttpMethod.Get, path, body: null, isOptional: false, cancellation)
         ?? throw new AdminException($"{_http.BaseAddress}{path} is empty.");
 
+    /// <summary>Calls the management API, and returns the JSON response.</summary>
     /// <param name="isOptional">Returns null if the server has no such call.</param>
     public async Task<JsonNode?> CallAsync(HttpMethod method, string path, JsonNode? body, bool isOptional, CancellationToken cancellation)
     {

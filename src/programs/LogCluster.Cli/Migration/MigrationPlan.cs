@@ -5,12 +5,12 @@ using LogCluster.Admin.Connections;
 namespace LogCluster.Cli.Migration;
 
 /// <summary>
-/// The definitions of a source that a target takes, and the remarks on all else. The target judges them, so its rules exist once. A plan is
-/// never stored: each run reads both ends again.
+/// The source definitions that the target accepts, with remarks on the rest. The target validates them, so its rules are not duplicated.
+/// Plans are never stored: each run reads both brokers again.
 /// </summary>
 internal sealed class MigrationPlan
 {
-    /// <summary>Only LogCluster has this in its overview.</summary>
+    /// <summary>The field of the management API overview that only LogCluster returns.</summary>
     private const string UserManagement = "user_management";
 
     private static readonly string[] Sections =
@@ -64,6 +64,7 @@ internal sealed class MigrationPlan
 
     private static string SingularOf(string section) => section == "policies" ? "policy" : section.TrimEnd('s');
 
+    /// <summary>Reads both brokers and builds the migration plan.</summary>
     /// <param name="hosts">Empty for all virtual hosts.</param>
     public static async Task<MigrationPlan> ReadAsync(
         MigrationEndpoint source,
@@ -188,7 +189,10 @@ internal sealed class MigrationPlan
             );
     }
 
-    /// <summary>A queue keeps the rules that it is declared with, so the target must have those of the source first.</summary>
+    /// <summary>
+    /// Reports if the target lacks the source's quorum queue behavior. It must be configured first, because a queue keeps the rules from
+    /// its declaration.
+    /// </summary>
     private void CompareQuorumQueues(JsonNode source, JsonNode target)
     {
         const string Behavior = "quorum_queue_behavior";
@@ -206,7 +210,7 @@ internal sealed class MigrationPlan
             );
     }
 
-    /// <summary>A copy would never get a consumer, and so would fill up.</summary>
+    /// <summary>Excludes temporary queues from the plan, because their copies would have no consumers and fill up.</summary>
     private void LeaveTemporaryQueues() =>
         Leave(
             "queues",
@@ -216,7 +220,9 @@ internal sealed class MigrationPlan
             isObstacle: false
         );
 
-    /// <summary>None of these is an obstacle: their clients get users of the target.</summary>
+    /// <summary>
+    /// Excludes the users that are not migrated. This does not block the migration, because their clients can use the target's users.
+    /// </summary>
     private void LeaveUsers(JsonNode target, string ownUser, bool hasAllHosts)
     {
         var permitted = _sections["permissions"].Select(NameOf).ToHashSet(StringComparer.Ordinal);
@@ -237,8 +243,8 @@ internal sealed class MigrationPlan
     }
 
     /// <summary>
-    /// An import replaces passwords, and revokes nothing. Only the operator knows whether an earlier run has copied what the source lacks
-    /// now, or whether it is the target's own.
+    /// Reports how the users of the source and the target differ. An import replaces passwords, and revokes nothing. Only the operator
+    /// knows whether an earlier run has copied what the source lacks now, or whether it is the target's own.
     /// </summary>
     private async Task CompareUsersAsync(JsonNode export, MigrationEndpoint target, bool hasAllHosts, CancellationToken cancellation)
     {

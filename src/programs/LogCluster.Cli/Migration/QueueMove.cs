@@ -15,12 +15,12 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
 {
     private const ushort BatchCount = 250;
 
-    /// <summary>A queue that has messages and delivers none for so many checks gives them to other consumers.</summary>
+    /// <summary>The number of checks without a delivery after which a non-empty queue is assumed to serve other consumers.</summary>
     private const int SilentChecksMax = 100;
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>The prefetch limits it.</summary>
+    /// <summary>The messages received from the source. The prefetch count limits their number.</summary>
     private readonly Channel<BasicGetResult> _delivered = Channel.CreateUnbounded<BasicGetResult>();
     private string? _detour;
     private long _movedCount;
@@ -29,7 +29,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
     /// <summary>The exchange for the messages whose key is not the name of their queue.</summary>
     public static string DetourOf(SourceQueue queue) => $"moved.{queue.Name}";
 
-    /// <summary>A cancellation ends it after the current batch.</summary>
+    /// <summary>Moves the queue's messages. Cancellation takes effect after the current batch.</summary>
     public async Task<MoveOutcome> RunAsync(Progress progress, CancellationToken stop)
     {
         try
@@ -87,7 +87,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         return batch;
     }
 
-    /// <summary>Empty if no more messages come.</summary>
+    /// <summary>Receives the next batch from the source; empty if no more messages arrive.</summary>
     private async Task<List<BasicGetResult>> ReceiveAsync(CancellationToken stop)
     {
         Task arrival = _delivered.Reader.WaitToReadAsync(stop).AsTask();
@@ -104,7 +104,10 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         return batch;
     }
 
-    /// <summary>It keeps refused messages and tries them again, because a quorum queue drops those that return too often.</summary>
+    /// <summary>
+    /// Publishes a batch to the target. Rejected messages are retried rather than requeued, because quorum queues drop messages that are
+    /// requeued too often.
+    /// </summary>
     private async Task ForwardAsync(List<BasicGetResult> batch, CancellationToken stop)
     {
         if (!_hasWarned && batch.Exists(message => message.BasicProperties.Type == "amqp-1.0"))
@@ -127,7 +130,7 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         }
     }
 
-    /// <summary>Returns the messages that the target has refused.</summary>
+    /// <summary>Publishes a batch once, and returns the messages that the target rejected.</summary>
     private async Task<List<BasicGetResult>> TryForwardAsync(List<BasicGetResult> batch)
     {
         if (_detour is null && batch.Exists(NeedsDetour))
@@ -157,7 +160,10 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
         return [.. batch.Zip(await Task.WhenAll(confirms)).Where(sent => !sent.Second).Select(sent => sent.First)];
     }
 
-    /// <summary>Its own exchange would copy it to other queues again, and the default exchange would need another routing key.</summary>
+    /// <summary>
+    /// Returns whether a message requires the detour exchange. Its original exchange would copy it to other queues, and the default
+    /// exchange requires another routing key.
+    /// </summary>
     private bool NeedsDetour(BasicGetResult message) =>
         message.RoutingKey != queue.Name || message.BasicProperties.Headers?.ContainsKey("CC") == true;
 
@@ -184,6 +190,6 @@ internal sealed class QueueMove(SourceQueue queue, IChannel source, ConfirmedCha
 /// <summary>How far a queue has moved, with the ready messages and the consumers that its source still has.</summary>
 internal sealed record MoveOutcome(long Moved, long? Left, long? Consumers, string? Fault)
 {
-    /// <summary>A consumer may still give messages back.</summary>
+    /// <summary>Whether the source has neither messages nor consumers, which could still requeue messages.</summary>
     public bool IsComplete => this is { Left: 0, Consumers: 0 };
 }

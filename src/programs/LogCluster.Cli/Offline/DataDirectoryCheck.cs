@@ -69,7 +69,7 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         }
     }
 
-    /// <summary>A partition's directory has the name of a partition, and no other directories.</summary>
+    /// <summary>Returns whether a path is a partition directory: it is named like a partition, and has no subdirectories.</summary>
     public static bool IsPartition(string path) =>
         PartitionDirectoryName.TryParse(Path.GetFileName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))), out _)
         && Directory.Exists(path)
@@ -111,6 +111,7 @@ internal sealed class DataDirectoryCheck(string directory, VerifyReport report)
         _cleaned.ContainsKey(partition)
         || (partition.Topic.StartsWith("__", StringComparison.Ordinal) && partition.Topic != LogDirectory.MetadataTopic);
 
+    /// <summary>Reports a fault if a checkpointed offset is beyond the log end offset.</summary>
     /// <param name="faulty">The file that is wrong: the log has lost its end, or the checkpoint is damaged.</param>
     private void CheckNotBeyond(
         string faulty,

@@ -24,7 +24,10 @@ internal sealed record DataFile(string FilePath, DataFileKind Kind, TopicPartiti
     public string ShortName =>
         Path.Combine(Path.GetFileName(Path.GetDirectoryName(Path.GetFullPath(FilePath))) ?? "", Path.GetFileName(FilePath));
 
-    /// <summary>Ignores the suffix of a file that is being deleted or swapped in, so it has the kind of the original file.</summary>
+    /// <summary>
+    /// Classifies a file by its path. Ignores the suffix of a file that is being deleted or swapped in, so it has the kind of the original
+    /// file.
+    /// </summary>
     public static DataFile Of(string path)
     {
         var name = Path.GetFileName(path);

@@ -141,7 +141,9 @@ internal sealed class DirectoryRepair(string directory, bool executes, bool acce
         Create(file.FilePath, repaired.WriteTo);
     }
 
-    /// <summary>Gives a file its name when it is complete and durable. After a kill, or on a full disk, everything is as before.</summary>
+    /// <summary>
+    /// Creates a file atomically, by renaming it once it is complete and durable. A kill or a full disk leaves the original unchanged.
+    /// </summary>
     private static void Create(string path, Action<IDiskFile> write)
     {
         var temporary = path + ".tmp";

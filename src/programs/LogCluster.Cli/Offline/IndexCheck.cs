@@ -69,7 +69,7 @@ internal sealed class IndexCheck(CheckedSegment segment, bool isActive, bool isC
         }
     }
 
-    /// <summary>Ignores entries for the part of the segment that could not be read.</summary>
+    /// <summary>Reports an index fault, unless the entry refers to an unreadable part of the segment.</summary>
     private void AddUnlessUnread(string path, int position, string what, long at, long offset)
     {
         var isUnread = !segment.IsWhole && position > segment.Batches[^1].Position && position < segment.SizeBytes;

@@ -34,7 +34,10 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
     /// <summary>The leader epoch of the last batch; -1 if there is none.</summary>
     public int LastEpoch { get; private set; } = -1;
 
-    /// <summary>A replica that has copied a compacted log has its gaps, but no entry in the cleaner's checkpoint.</summary>
+    /// <summary>
+    /// Whether the log may be a replica of a compacted log. A replica that has copied a compacted log has its gaps, but no entry in the
+    /// cleaner's checkpoint.
+    /// </summary>
     private bool MayBeCopyOfCompacted => partition.Topic != LogDirectory.MetadataTopic;
 
     public void Run(CancellationToken cancellation)
@@ -130,7 +133,10 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
             report.Add(segment.FilePath, $"offsets {_nextOffset} to {segment.BaseOffset - 1} are missing before it", offset: _nextOffset);
     }
 
-    /// <summary>A disk that changes the offset of a batch also makes a gap before it. But then the batch overlaps what follows.</summary>
+    /// <summary>
+    /// Returns whether the following data confirms a batch's offset. A corrupted offset also leaves a gap, but makes the batch overlap its
+    /// successor.
+    /// </summary>
     private static bool IsOffsetConfirmed(BatchReader reader, long nextBase) =>
         (reader.PeekNext()?.BaseOffset ?? nextBase) is var next and not long.MaxValue && next >= reader.Header.NextOffset;
 
@@ -217,7 +223,7 @@ internal sealed class LogCheck(string directory, TopicPartition partition, bool 
             : null;
     }
 
-    /// <summary>The epoch history must contain the epoch of each batch.</summary>
+    /// <summary>Checks that the leader epoch history contains the batch's epoch.</summary>
     private void CheckEpoch(in RecordBatchHeader header)
     {
         // The first difference is enough: all later batches would differ, too.

@@ -100,7 +100,7 @@ internal static class RecordDecoder
         };
     }
 
-    /// <summary>The value starts with an int16 version, followed by a message of that version.</summary>
+    /// <summary>Decodes a value that consists of an int16 version and a message of that version.</summary>
     private static (object? Message, short Version, WireError Error) VersionPrefixed<T>(ReadOnlyMemory<byte> value)
         where T : IMessage<T>
     {
@@ -112,7 +112,7 @@ internal static class RecordDecoder
         return (reader.Failed ? null : message, version, reader.Error);
     }
 
-    /// <summary>The version is the first field of the message itself.</summary>
+    /// <summary>Decodes a message whose first field is its own version.</summary>
     private static (object? Message, short Version, WireError Error) SelfVersioned<T>(ReadOnlyMemory<byte> value)
         where T : IMessage<T>
     {

@@ -29,6 +29,7 @@ internal sealed class RepairedSegment
     private long _nextOffset;
     private long _timestampMs = -1;
 
+    /// <summary>Scans a damaged segment and plans its repair.</summary>
     /// <param name="endOffset">Where the next segment starts; null for the last one.</param>
     public RepairedSegment(DataFile file, IDiskFile damaged, long? endOffset, KnownLog log)
     {

@@ -8,10 +8,14 @@ namespace LogCluster.Cli.Offline;
 /// <summary>Takes the secrets out of metadata records, since people paste dumps into tickets.</summary>
 internal static class SecretRecords
 {
-    /// <summary>Words instead of keys, so that keys of single listeners, of plugins and of later versions are covered.</summary>
+    /// <summary>
+    /// The words that mark a setting as secret. Matching words instead of names also covers listener, plugin and future settings.
+    /// </summary>
     private static readonly string[] Words = ["pass", "secret", "jaas", "key", "certificate", "credential", "token", "scram", "user"];
 
-    /// <summary>Changes <paramref name="decoded"/>, and returns the record without its bytes if they have a secret.</summary>
+    /// <summary>
+    /// Redacts the secrets in <paramref name="decoded"/>, and returns the record without its raw bytes if they contain a secret.
+    /// </summary>
     public static ConsumedRecord Hide(ConsumedRecord record, DecodedRecord? decoded)
     {
         switch (decoded?.Value)

@@ -32,7 +32,9 @@ internal sealed class SegmentDump(DumpOutput output, DumpOptions options)
 
     private static readonly string[] RecordColumns = ["file", "offset", "time", "key", "value", "headers"];
 
-    /// <summary>Snapshots may lie in a directory whose name does not identify the metadata log.</summary>
+    /// <summary>
+    /// The partition to assume for metadata snapshots. Snapshots may lie in a directory whose name does not identify the metadata log.
+    /// </summary>
     private static readonly TopicPartition MetadataPartition = new(Storage.Directories.LogDirectory.MetadataTopic, 0);
 
     /// <summary>Omits records below <paramref name="logStartOffset"/>, which are deleted although the file still contains them.</summary>

@@ -6,7 +6,9 @@ namespace LogCluster.Cli.Output;
 /// <summary>Colours the names and values of JSON on a terminal, and keeps every byte of it.</summary>
 internal static class JsonColours
 {
-    /// <summary>Returns the text as it is if stdout has no colours, or if it is not one JSON object or array.</summary>
+    /// <summary>
+    /// Adds terminal colours to JSON text. Returns the text as it is if stdout has no colours, or if it is not one JSON object or array.
+    /// </summary>
     public static ReadOnlySpan<byte> Paint(ReadOnlySpan<byte> text)
     {
         if (!Terminal.HasColours || text is not [(byte)'{' or (byte)'[', ..])

@@ -8,7 +8,7 @@ namespace LogCluster.Cli.Output;
 /// <summary>Values as JSON.</summary>
 internal static class JsonText
 {
-    /// <summary>The output is not for HTML, so the '+' of base64 stays readable.</summary>
+    /// <summary>The writer options. HTML escaping is off, so that the '+' of base64 stays readable.</summary>
     public static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     public static void WriteValue(Utf8JsonWriter json, object? value)

@@ -14,7 +14,7 @@ internal abstract class RowWriter : IDisposable
     /// <summary>Called for a table without rows, which prints nothing. Other formats show that they are empty.</summary>
     public Action? WhenEmpty { get; set; }
 
-    /// <summary>A column may have another title in tables: <c>lagSeconds|behind</c>.</summary>
+    /// <summary>Creates the writer for an output format. A column may have another title in tables: <c>lagSeconds|behind</c>.</summary>
     public static RowWriter Create(OutputFormat format, TextWriter output, params string[] columns)
     {
         string[] names = [.. columns.Select(column => column.Split('|')[0])];
@@ -106,7 +106,7 @@ internal sealed class TableRowWriter(TextWriter output, string[] columns) : RowW
         );
     }
 
-    /// <summary><c>logStartOffset</c> becomes <c>LOG START OFFSET</c>.</summary>
+    /// <summary>Converts a column name to a table heading: <c>logStartOffset</c> becomes <c>LOG START OFFSET</c>.</summary>
     private static string Title(string column) =>
         string.Concat(column.Select(letter => char.IsUpper(letter) ? $" {letter}" : $"{letter}")).ToUpperInvariant();
 

@@ -5,8 +5,8 @@ using LogCluster.Security.Settings;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// The start scripts of the container images of Apache, Confluent and Bitnami do more than turn variables into keys. A node that replaces
-/// such an image does the same, or refuses to start: it must never start as another system than was asked for.
+/// Emulates the startup scripts of the Apache, Confluent and Bitnami container images, beyond mapping environment variables to settings. If
+/// the node cannot provide the requested behavior, it refuses to start.
 /// </summary>
 /// <param name="exists">Whether a file or directory exists.</param>
 internal sealed class ContainerImages(IDictionary environment, Func<string, bool> exists)
@@ -35,7 +35,9 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
 
     private static readonly (string Mount, string Directory)[] BitnamiVolumes = [("/bitnami", "/bitnami/kafka/data")];
 
-    /// <summary>Bitnami's image sets these to 1, so that groups and transactions work with any number of brokers.</summary>
+    /// <summary>
+    /// The replication settings that Bitnami's image sets to 1, so that groups and transactions work with any number of brokers.
+    /// </summary>
     private static readonly string[] BitnamiSingleCopies =
     [
         "offsets.topic.replication.factor",
@@ -60,7 +62,8 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
     private bool IsBitnami => Text("KAFKA_CFG_PROCESS_ROLES") is not null;
 
     /// <summary>
-    /// The images need the roles as soon as any environment variable is set. Without them this is no container, and its paths mean nothing.
+    /// Whether the environment is meant for a Kafka container image, so that the image's paths apply. These images require the process
+    /// roles whenever any environment variable is set.
     /// </summary>
     private bool IsImage => IsBitnami || Text("KAFKA_PROCESS_ROLES") is not null;
 
@@ -135,7 +138,10 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             _ => null,
         };
 
-    /// <summary>Bitnami has one environment variable for all listeners, and one for each.</summary>
+    /// <summary>
+    /// Returns the client authentication setting for an environment variable, or null. Bitnami has one environment variable for all
+    /// listeners, and one for each.
+    /// </summary>
     private static string? ClientAuthKeyOf(string variable) =>
         variable.Split('_') switch
         {
@@ -145,7 +151,9 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             _ => null,
         };
 
-    /// <summary>The key that an image derives from an environment variable that names one of its files of secrets.</summary>
+    /// <summary>
+    /// Returns the TLS setting for an environment variable that names a key store, trust store or credentials file; otherwise null.
+    /// </summary>
     private static string? StoreKeyOf(string variable) =>
         variable.Split('_') switch
         {
@@ -155,7 +163,7 @@ internal sealed class ContainerImages(IDictionary environment, Func<string, bool
             _ => null,
         };
 
-    /// <summary>The scripts take an empty environment variable for one that is not set.</summary>
+    /// <summary>Returns an environment variable's value; null if it is unset or empty, which the image scripts treat alike.</summary>
     private string? Text(string variable) => environment[variable] is string { Length: > 0 } value ? value : null;
 
     private static ConfigValue Default(string key, string value) => new(key, value, ConfigSource.Default, "default of the container image");

@@ -55,11 +55,12 @@ internal static partial class EnvironmentSettings
         "KAFKA_TOOLS_LOG4J_LOGLEVEL",
     ];
 
-    /// <summary>The images take these for not set when they are empty.</summary>
+    /// <summary>The settings for which the container images treat an empty value as unset.</summary>
     private static readonly string[] NeverEmpty = ["listeners", "advertised.listeners", "log.dirs"];
 
     /// <summary>
-    /// Later values override earlier ones. With the prefix of Bitnami or our own, an unknown name is a typo, so it stays in.
+    /// Reads the settings from the environment; later values override earlier values. Unknown names with the Bitnami or LogCluster prefix
+    /// are included, because they are typos.
     /// </summary>
     public static List<ConfigValue> Read(IDictionary environment) =>
         [
@@ -96,7 +97,7 @@ internal static partial class EnvironmentSettings
             .Order(StringComparer.Ordinal)
             .Select(name => new ConfigValue(KeyOf(name[prefix.Length..]), environment[name] as string, ConfigSource.StaticBroker, name));
 
-    /// <summary>Two underscores stand for one, and three for a hyphen.</summary>
+    /// <summary>Converts an environment variable name to a setting name. Two underscores stand for one, and three for a hyphen.</summary>
     private static string KeyOf(string name) =>
         name.ToLowerInvariant()
             .Replace('_', '.')
@@ -109,7 +110,7 @@ internal static partial class EnvironmentSettings
     private static ConfigValue WithOwnPrefix(ConfigValue value) =>
         ConfigTable.Find(ConfigScope.Broker, $"logcluster.{value.Key}") is { } own ? value with { Key = own.Name } : value;
 
-    /// <summary>Bitnami's image keeps the underscore of the listeners SASL_SSL and SASL_PLAINTEXT.</summary>
+    /// <summary>Restores the underscore in the listener names SASL_SSL and SASL_PLAINTEXT, as Bitnami's image does.</summary>
     private static ConfigValue WithProtocolAsListener(ConfigValue value)
     {
         var key = value
@@ -123,8 +124,8 @@ internal static partial class EnvironmentSettings
         ConfigTable.Find(ConfigScope.Broker, value.Key) is not null || ForeignKeys.Contains(value.Key);
 
     /// <summary>
-    /// Kubernetes gives every container the address of each service in variables that begin with the name of the service, such as
-    /// <c>LOGCLUSTER_UI_PORT_80_TCP</c> for logcluster-ui.
+    /// Returns whether an environment variable is a Kubernetes service link. Kubernetes gives every container the address of each service
+    /// in variables that begin with the name of the service, such as <c>LOGCLUSTER_UI_PORT_80_TCP</c> for logcluster-ui.
     /// </summary>
     /// <param name="words">The parts of the name after the prefix.</param>
     public static bool IsServiceLink(string[] words, string value) =>

@@ -13,8 +13,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Configuration;
 
 /// <summary>
-/// Does what <see cref="RabbitSettings"/> ask for, on a node with a listener for AMQP. It names each one that it does not serve, and
-/// refuses one that protects something. Its calls throw <see cref="BrokerConfigurationException"/> with one plain sentence.
+/// Applies <see cref="RabbitSettings"/> to a node with an AMQP listener. It reports unsupported settings, and rejects those that affect
+/// security. Its methods throw <see cref="BrokerConfigurationException"/> with a one-sentence message.
 /// </summary>
 internal sealed partial class RabbitImage
 {
@@ -25,7 +25,7 @@ internal sealed partial class RabbitImage
     private const string LoginsOrigin = "default for RabbitMQ's users";
     private const string OwnFolder = "logcluster";
 
-    /// <summary>With one of these, the operator has decided who gets in, or other nodes must.</summary>
+    /// <summary>The settings which show that the operator has configured access control, or that other nodes must connect.</summary>
     private static readonly string[] SecurityKeys =
     [
         AuthorizerKey,
@@ -60,12 +60,15 @@ internal sealed partial class RabbitImage
 
     private bool IsImage => _served.ContainsKey("data_dir");
 
-    /// <summary>Users mount their volume here, or at its parent.</summary>
+    /// <summary>The RabbitMQ data directory. Users mount their volume here or at its parent.</summary>
     private string DataFolder => ValueOf("mnesia_base") ?? Path.Combine(ValueOf("data_dir")!, "mnesia");
 
     private RabbitSetting? NamedUser => _served.GetValueOrDefault("default_user") ?? _served.GetValueOrDefault("default_pass");
 
-    /// <summary>Null for a node without AMQP: the environment variables then belong to another program.</summary>
+    /// <summary>
+    /// Reads the RabbitMQ settings. Returns null outside the image for a node without AMQP, where the environment variables belong to
+    /// another application.
+    /// </summary>
     public static RabbitImage? Find(IDictionary environment, bool hasAmqp) =>
         hasAmqp || environment[RabbitSettings.DataVariable] is string { Length: > 0 }
             ? Explained(() => new RabbitImage(RabbitSettings.Read(environment)))
@@ -126,7 +129,7 @@ internal sealed partial class RabbitImage
         return added;
     }
 
-    /// <summary>What the node makes during its start; null for nothing.</summary>
+    /// <summary>Returns the resources that the node creates at startup; null if there are none.</summary>
     public Installation? InstallationFor(NodeConfig config)
     {
         var hasOurLogins = HasAddedLogins(config);
@@ -203,7 +206,8 @@ internal sealed partial class RabbitImage
         };
 
     /// <summary>
-    /// RabbitMQ names each of its directories after its node, such as rabbit@host. A node beside them would seem to have lost all.
+    /// Prevents startup if the volume contains RabbitMQ data directories, such as rabbit@host. Otherwise, the node would appear to have
+    /// lost all data.
     /// </summary>
     private void RefuseDataOfRabbit()
     {

@@ -85,7 +85,9 @@ internal static class RabbitKeys
             )
             .Effect;
 
-    /// <summary>RabbitMQ would decrypt an encrypted value. Complex Erlang terms are read as empty.</summary>
+    /// <summary>
+    /// Returns whether a value is usable plain text. RabbitMQ would decrypt an encrypted value. Complex Erlang terms are read as empty.
+    /// </summary>
     private static bool IsText(string value) => value is not ("" or "none") && !value.StartsWith("encrypted:", StringComparison.Ordinal);
 
     private static bool IsPattern(string value) => BoundedRegex.TryParse(value, out _, out _);

@@ -99,7 +99,10 @@ internal sealed class RabbitListeners(IReadOnlyDictionary<string, RabbitSetting>
             ("ssl.cipher.suites", string.Join(',', Below($"{section}.ciphers.").Select(cipher => cipher.Value))),
         ];
 
-    /// <summary>With verify_peer, a certificate is required unless the file says otherwise, as in Erlang 26 and later.</summary>
+    /// <summary>
+    /// Returns the <c>ssl.client.auth</c> value for a section of TLS options. With verify_peer, a certificate is required unless the file
+    /// says otherwise, as in Erlang 26 and later.
+    /// </summary>
     private string ClientAuthOf(string section) =>
         ValueOf($"{section}.verify") != "verify_peer" ? "none"
         : ValueOf($"{section}.fail_if_no_peer_cert") == "false" ? "requested"

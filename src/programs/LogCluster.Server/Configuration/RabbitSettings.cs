@@ -11,12 +11,17 @@ internal static partial class RabbitSettings
 {
     public const string Prefix = "RABBITMQ_";
 
-    /// <summary>RabbitMQ's image sets it, and so does ours in its place.</summary>
+    /// <summary>
+    /// The environment variable for the data directory, which both RabbitMQ's image and LogCluster's drop-in replacement set.
+    /// </summary>
     public const string DataVariable = "RABBITMQ_DATA_DIR";
 
     private const string Folder = "/etc/rabbitmq";
 
-    /// <summary>Later ones override earlier ones. Outside the image, /etc/rabbitmq belongs to a real RabbitMQ.</summary>
+    /// <summary>
+    /// Reads all RabbitMQ settings; later entries override earlier entries. Outside the image, /etc/rabbitmq is ignored, because it belongs
+    /// to a real RabbitMQ.
+    /// </summary>
     public static List<RabbitSetting> Read(IDictionary environment)
     {
         var variables = environment
@@ -78,13 +83,13 @@ internal static partial class RabbitSettings
             )
         select new RabbitSetting(parts[0].ToLowerInvariant(), value, $"{(parts.Length == 2 ? parts[0] : "a line")} in {file}");
 
-    /// <summary>Only single quotes keep a # from beginning a comment.</summary>
+    /// <summary>Extracts the value from a rabbitmq.conf entry. Only single quotes keep a # from beginning a comment.</summary>
     private static string ValueOf(string text) =>
         text is ['\'', .. var rest] && rest.Contains('\'', StringComparison.Ordinal)
             ? rest[..rest.IndexOf('\'', StringComparison.Ordinal)]
             : text.Split('#')[0].Trim();
 
-    /// <summary>The names of applications only group their keys.</summary>
+    /// <summary>Reads the settings in a file of Erlang terms, ignoring the application names that group them.</summary>
     private static IEnumerable<RabbitSetting> OfTerms(string file) =>
         Term()
             .Matches(WithoutComments(file))
@@ -108,7 +113,9 @@ internal static partial class RabbitSettings
     [GeneratedRegex(@"\$\((?<name>\w+)\)", RegexOptions.ExplicitCapture)]
     private static partial Regex Reference();
 
-    /// <summary>Any value but a text, a word, or a list of at most one number is read as empty.</summary>
+    /// <summary>
+    /// Matches an Erlang key-value tuple. Any value but a text, a word, or a list of at most one number is read as empty.
+    /// </summary>
     [GeneratedRegex(
         """\{\s*'?(?<key>[a-z]\w*)'?\s*,\s*(((<<)?"(?<value>[^"\\]*)"(>>)?|(?<value>\[\s*\]|\w+)|\[\s*(?<value>\d+)\s*\])\s*\})?""",
         RegexOptions.ExplicitCapture
@@ -122,6 +129,7 @@ internal static partial class RabbitSettings
     private static partial Regex Argument();
 }
 
+/// <summary>One RabbitMQ setting and its source.</summary>
 /// <param name="Origin">Names it for the user, without its value.</param>
 internal sealed record RabbitSetting(string Key, string Value, string Origin)
 {

@@ -9,12 +9,14 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Containers;
 
 /// <summary>
-/// In our container image, which sets LOGCLUSTER_CONTAINER, a node recognizes clients of the host and has a health check.
+/// Adapts a node to the LogCluster container image, which sets LOGCLUSTER_CONTAINER. It recognizes clients on the host, and provides a
+/// health check.
 /// </summary>
 internal static partial class Container
 {
     /// <summary>
-    /// A container may write to /dev/shm even if its root is read-only. Containers may share it, but not their mount namespace.
+    /// The path of the readiness socket. A container may write to /dev/shm even if its root is read-only. Containers may share it, but not
+    /// their mount namespace.
     /// </summary>
     public static string ReadinessPath => $"/dev/shm/logcluster-{new FileInfo("/proc/self/ns/mnt").LinkTarget}.sock";
 

@@ -16,6 +16,7 @@ internal sealed class ReadinessSocket : IDisposable
 
     private readonly Socket _listener = NewSocket();
 
+    /// <summary>Starts listening on a Unix socket.</summary>
     /// <param name="reasonsNotReady">Called on the thread pool.</param>
     public ReadinessSocket(string path, Func<IReadOnlyList<string>> reasonsNotReady)
     {
@@ -27,7 +28,7 @@ internal sealed class ReadinessSocket : IDisposable
         _ = ServeAsync(reasonsNotReady);
     }
 
-    /// <summary>Returns <see cref="Ready"/>, or sentences that say why not.</summary>
+    /// <summary>Queries a node's readiness socket. Returns <see cref="Ready"/>, or the reasons why the node is not ready.</summary>
     public static async Task<string> AskAsync(string path)
     {
         using var limit = new CancellationTokenSource(ResponseTimeMax);

@@ -5,7 +5,7 @@ namespace LogCluster.Server.Development;
 /// <summary>Runs several nodes on this machine. Each is a process, so that a user can kill one and watch the others take over.</summary>
 internal static class DevCluster
 {
-    /// <summary>Returns the exit code, after all nodes have ended.</summary>
+    /// <summary>Runs the nodes, and returns the exit code after all have exited.</summary>
     /// <param name="arguments">Each node gets these arguments. They override the settings of the layout.</param>
     /// <param name="stop">Completes when the nodes must stop cleanly.</param>
     /// <param name="kill">Completes when the user no longer waits for that.</param>
@@ -39,7 +39,10 @@ internal static class DevCluster
         }
     }
 
-    /// <summary>Returns false after a signal. Throws if a node ends, because the others could wait for it without end.</summary>
+    /// <summary>
+    /// Waits until all nodes are ready; returns false if a stop signal arrives first. Throws if a node exits, because the others could wait
+    /// for it forever.
+    /// </summary>
     private static async Task<bool> WaitUntilReadyAsync(List<DevNode> nodes, Task stop)
     {
         await Task.WhenAny([stop, Task.WhenAll(nodes.Select(node => node.Ready)), .. nodes.Select(node => node.Ended)]);

@@ -19,7 +19,7 @@ internal sealed record DevLayout(int NodeCount = 1, int Port = DevLayout.Default
     public string Advice =>
         $"{Addresses}Only this machine can connect. Ctrl-C stops it and keeps the data.{(HasRabbitLogins ? '\n' : ' ')}{FirstSteps}";
 
-    /// <summary>RabbitMQ's settings name the users, so neither guest nor a client without authentication gets in.</summary>
+    /// <summary>Whether RabbitMQ settings define the users, so that guest and unauthenticated clients are rejected.</summary>
     public bool HasRabbitLogins { get; init; }
 
     private string FirstSteps =>

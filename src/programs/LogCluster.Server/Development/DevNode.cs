@@ -66,7 +66,7 @@ internal sealed partial class DevNode : IDisposable
             _ = SendSignal(_process.Id, TerminateSignal);
     }
 
-    /// <summary>Does nothing if the node has ended.</summary>
+    /// <summary>Kills the node's process, unless it has already exited.</summary>
     public void Kill() => _process.Kill();
 
     private void Append(string? line)

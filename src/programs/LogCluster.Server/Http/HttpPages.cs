@@ -26,6 +26,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     private const string WaitParameter = "?wait=";
     private const int WaitSecondsMax = 600;
 
+    /// <summary>Registers the routes of all pages on a server.</summary>
     /// <param name="hosts">Counts only on loopback. Elsewhere, scrapers and probes use names that the node cannot know.</param>
     public void Map(HttpServer server, AllowedHosts hosts)
     {
@@ -55,7 +56,10 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
             app.Map(route, context => ServeAsync(context, IsSpelledAs(route, context.Request.Path.Value ?? "/") ? page : NotFound));
     }
 
-    /// <summary>Routing ignores case and a last slash, but a proxy that blocks a page may not.</summary>
+    /// <summary>
+    /// Returns whether a path is spelled exactly like the fixed part of a route. Routing ignores case and a trailing slash, but a proxy
+    /// that blocks a page may not.
+    /// </summary>
     private static bool IsSpelledAs(string route, string path) =>
         route.Split('{') is [var prefix, _] ? path.StartsWith(prefix, StringComparison.Ordinal) : path == route;
 
@@ -68,7 +72,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
             )
         );
 
-    /// <summary>An announcement holds up the stops of other nodes.</summary>
+    /// <summary>Returns whether a caller may announce a shutdown, which delays the shutdown of other nodes.</summary>
     internal static bool MayAnnounceStop(Caller caller, bool hasClusterAction) =>
         hasClusterAction || (IPAddress.TryParse(caller.Host, out var address) && IPAddress.IsLoopback(address));
 
@@ -105,8 +109,8 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
     }
 
     /// <summary>
-    /// <c>?wait=60</c> announces that the node will stop, and waits until it may, but at most for so many seconds: a preStop hook of
-    /// Kubernetes asks only once. A caller that may not announce it only waits.
+    /// Serves <c>/health/safe-to-stop</c>. With <c>?wait=60</c>, it announces the shutdown and waits up to 60 seconds for it to become
+    /// safe. Kubernetes preStop hooks need this, because they call only once. A caller without permission to announce only waits.
     /// </summary>
     private async Task<HttpPage> SafeToStopAsync(HttpContext context, Access access)
     {
@@ -142,7 +146,10 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
         }
     }
 
-    /// <summary>Everybody gets the status of a health page, because probes do not authenticate. Its sentences may name anything.</summary>
+    /// <summary>
+    /// Returns the health details that a caller may see, since they can name any resource. The status is public, because probes do not
+    /// authenticate.
+    /// </summary>
     internal static IReadOnlyList<string> Shown(IReadOnlyList<string> sentences, Access access) =>
         sentences is [] || access.SeesEverything() ? sentences : [$"The details are hidden. {PageAccess.Hidden}"];
 }
@@ -150,7 +157,7 @@ internal sealed class HttpPages(BrokerNode node, PrometheusBridge metrics, Recen
 /// <summary>The response to the request for a page.</summary>
 internal sealed record HttpPage(int Status, string ContentType, ReadOnlyMemory<byte> Body)
 {
-    /// <summary>The text ends with a line break, for people who use curl.</summary>
+    /// <summary>Creates a JSON response that ends with a line break, for curl users.</summary>
     public static HttpPage Json(int status, object body) =>
         new(
             status,

@@ -30,7 +30,7 @@ internal sealed class HttpSide : IAsyncDisposable
 
     public MetricsCollector Metrics { get; } = new();
 
-    /// <summary>Returns null if neither HTTP nor OTLP is configured.</summary>
+    /// <summary>Creates the HTTP and metrics services of a node. Returns null if neither HTTP nor OTLP is configured.</summary>
     public static HttpSide? Create(NodeConfig config, ConsoleLog log) =>
         IsSet(config.HttpListener) || IsSet(config.OtlpEndpoint) ? new HttpSide(config, log) : null;
 
@@ -51,7 +51,10 @@ internal sealed class HttpSide : IAsyncDisposable
 
     private static bool IsSet(string? setting) => setting is { Length: > 0 };
 
-    /// <summary>Call it before the node starts, so that <c>/health/ready</c> can say why the node is not ready.</summary>
+    /// <summary>
+    /// Starts the configured HTTP listener and metrics export. Call it before the node starts, so that <c>/health/ready</c> can say why the
+    /// node is not ready.
+    /// </summary>
     public async Task StartAsync(BrokerNode node)
     {
         if (IsSet(_config.OtlpEndpoint))

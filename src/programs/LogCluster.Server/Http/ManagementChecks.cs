@@ -13,7 +13,9 @@ internal sealed class ManagementChecks(BrokerNode node, (int Port, bool HasTls) 
 {
     private const string NoListener = "No active listener";
 
-    /// <summary>Status 200 or 503; 400 for a wrong parameter. Null if the path names no such check.</summary>
+    /// <summary>
+    /// Runs the health check that a path names. Status 200 or 503; 400 for a wrong parameter. Null if the path names no such check.
+    /// </summary>
     /// <param name="path">The segments below <c>/api/</c>, without escapes.</param>
     public async Task<ManagementResponse?> TryServeAsync(string[] path, Caller caller)
     {

@@ -17,7 +17,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Server.Http;
 
 /// <summary>
-/// Carries RabbitMQ's management API over HTTP: it guards against browsers, logs the caller in, and serves the health checks. Thread-safe.
+/// Serves the RabbitMQ management API and its health checks over HTTP. It rejects cross-site requests and authenticates callers.
+/// Thread-safe.
 /// </summary>
 internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts)
 {
@@ -25,30 +26,36 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
 
     private const string Root = "/api/";
 
-    /// <summary>Some clients, such as the checks of Nagios, send their password only to this realm.</summary>
+    /// <summary>
+    /// The Basic authentication realm. Some clients, such as the checks of Nagios, send their password only to this realm.
+    /// </summary>
     private const string Realm = "RabbitMQ Management";
 
-    /// <summary>Calls with larger bodies take turns, which bounds their memory.</summary>
+    /// <summary>The body size above which requests run one at a time, to limit their memory.</summary>
     private const int SmallBodyBytes = 128 << 10;
 
-    /// <summary>The largest message fits in Base64.</summary>
+    /// <summary>The HTTP limits. The body limit fits the largest message in Base64.</summary>
     private static readonly HttpLimits Limits = new(ConnectionsMax: 64, HeaderBytesMax: 16 << 10, BodyBytesMax: 24 << 20);
     private static readonly string GuestLogin = $"Basic {Convert.ToBase64String("guest:guest"u8)}";
 
-    /// <summary>A caller that sends slowly or stops reading keeps its turn for no longer.</summary>
+    /// <summary>How long a client that sends slowly or stops reading may block other large requests.</summary>
     private static readonly TimeSpan BodyTimeMax = TimeSpan.FromMinutes(1);
 
     private readonly AsyncLock _largeBodies = new();
 
-    /// <summary>Each user has only one call in the line for <see cref="_largeBodies"/>.</summary>
+    /// <summary>The per-user locks, which let each user queue only one request for <see cref="_largeBodies"/>.</summary>
     private readonly ConcurrentDictionary<Principal, AsyncLock> _largeBodiesOfUsers = new();
 
-    /// <summary>Null without the API. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Returns the management API's listener address; null if the API is disabled. Throws <see cref="BrokerConfigurationException"/> with
+    /// one plain sentence.
+    /// </summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
         config.AmqpManagementListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, ListenerKey) : null;
 
     /// <summary>
-    /// Starts it on a broker that is ready. Null if it is off or has failed, which costs nothing else. The caller disposes it.
+    /// Starts the management API on a ready broker. Returns null if it is disabled or fails, which affects nothing else. The caller
+    /// disposes the result.
     /// </summary>
     public static async Task<IAsyncDisposable?> StartAsync(BrokerNode node, NodeConfig config)
     {
@@ -92,7 +99,10 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         }
     }
 
-    /// <summary>An open listener beside a guarded one is for the nodes, and its anonymous user may be a super user.</summary>
+    /// <summary>
+    /// Returns whether the guest user is accepted. An unauthenticated listener beside an authenticated listener is meant for nodes, and its
+    /// anonymous user may be a super user.
+    /// </summary>
     public static bool AdmitsGuest(BrokerNode node) =>
         !node.Authentication.HasUsers && node.Addresses.All(listener => node.Authentication.AdmitsStrangers(listener.Name));
 
@@ -103,7 +113,9 @@ internal sealed partial class ManagementPort(BrokerNode node, AllowedHosts hosts
         app.Run(async context => await WriteAsync(context, await ServeAsync(context)));
     }
 
-    /// <summary>A page that has rebound its name knows the password of guest, but no other.</summary>
+    /// <summary>
+    /// Returns the rejection for an unsafe browser request, or null. A DNS rebinding attacker knows the guest password, but no other.
+    /// </summary>
     private ManagementResponse? RefusalOf(HttpRequest request) =>
         CrossSite.IsFromPage(request) ? ManagementResponse.Error(403, "forbidden", "This API rejects requests from web pages.")
         : AdmitsGuest(node) && hosts.RefusalOf(request) is { } refusal ? ManagementResponse.Error(421, "misdirected", refusal)

@@ -10,7 +10,9 @@ internal static class PageAccess
     public const string Hidden =
         "This endpoint requires permission to describe the cluster and all its topics, groups and transactional ids.";
 
-    /// <summary>Log lines and reasons are free text, which may name anything.</summary>
+    /// <summary>
+    /// Returns whether a caller may see all resource names. Log lines and reasons are free text, which may name anything.
+    /// </summary>
     public static bool SeesEverything(this Access access) =>
         access.Allows(AclOperation.Describe, Resource.Cluster)
         && access.AllowsAll(AclOperation.Describe, ResourceType.Topic)

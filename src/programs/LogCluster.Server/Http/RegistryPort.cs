@@ -13,11 +13,16 @@ namespace LogCluster.Server.Http;
 /// <summary>Opens the port of the schema registry on a broker that is ready. A failure costs only that port.</summary>
 internal static partial class RegistryPort
 {
-    /// <summary>Null without the registry. Throws <see cref="BrokerConfigurationException"/> with one plain sentence.</summary>
+    /// <summary>
+    /// Returns the schema registry's listener address; null if the registry is disabled. Throws <see cref="BrokerConfigurationException"/>
+    /// with one plain sentence.
+    /// </summary>
     public static PeerAddress? AddressOf(NodeConfig config) =>
         config.SchemaRegistryListener is { Length: > 0 } text ? HttpListenerAddress.Parse(text, RegistryCall.ListenerKey) : null;
 
-    /// <summary>Null if it is off or has failed. The caller disposes it.</summary>
+    /// <summary>
+    /// Starts the schema registry's HTTP server. Returns null if it is disabled or fails. The caller disposes the result.
+    /// </summary>
     public static async Task<RegistryServer?> StartAsync(BrokerNode node, NodeConfig config)
     {
         if (AddressOf(config) is not { } address || node.Addresses.Count == 0)

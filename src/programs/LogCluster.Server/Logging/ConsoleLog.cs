@@ -36,7 +36,7 @@ internal sealed class ConsoleLog : IDisposable
 
     public RecentLines Recent => _lines.Recent;
 
-    /// <summary><c>logcluster.log.format</c>.</summary>
+    /// <summary>The log output format, from <c>logcluster.log.format</c>.</summary>
     public string Format
     {
         set => _lines.Format = value;

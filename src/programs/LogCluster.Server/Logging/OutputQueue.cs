@@ -18,6 +18,7 @@ internal sealed class OutputQueue : TextWriter
     private bool _isClosed;
     private long _lostCount;
 
+    /// <summary>Creates the queue and starts its writer thread.</summary>
     /// <param name="tryWrite">May block without end. Returns false if the text is lost.</param>
     public OutputQueue(Func<string, bool> tryWrite)
     {

@@ -41,11 +41,17 @@ internal sealed partial class StandardStreams : IDisposable
         _output.Lost = count => LogOutputLost(logger, count);
     }
 
-    /// <summary>The runtime may reuse the number of a closed descriptor. Its own have FD_CLOEXEC, and inherited ones cannot.</summary>
+    /// <summary>
+    /// Creates the output queue for an inherited file descriptor. The runtime may reuse a closed descriptor's number, but only its own
+    /// descriptors have FD_CLOEXEC.
+    /// </summary>
     private static OutputQueue QueueOf(int descriptor) =>
         Control(descriptor, GetDescriptorFlags) == 0 ? new(text => TryWrite(descriptor, text)) : new(_ => false);
 
-    /// <summary>Otherwise a segment could get such a number, and the runtime would write the report of a crash into it.</summary>
+    /// <summary>
+    /// Reserves closed standard file descriptors. Otherwise, a segment file could reuse one, and the runtime would write crash reports into
+    /// it.
+    /// </summary>
     private static void OccupyClosedDescriptors()
     {
         for (var descriptor = 0; descriptor <= ErrorDescriptor; descriptor++)
@@ -56,7 +62,10 @@ internal sealed partial class StandardStreams : IDisposable
         }
     }
 
-    /// <summary>The streams of <see cref="Console"/> would hold the lock of <see cref="Console.Out"/> while a pipe is full.</summary>
+    /// <summary>
+    /// Writes text directly to a file descriptor, and returns false on failure. The streams of <see cref="Console"/> would hold the lock of
+    /// <see cref="Console.Out"/> while a pipe is full.
+    /// </summary>
     private static bool TryWrite(int descriptor, string text)
     {
         for (ReadOnlySpan<byte> rest = Encoding.UTF8.GetBytes(text); !rest.IsEmpty; )

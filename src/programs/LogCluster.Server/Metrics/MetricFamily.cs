@@ -76,7 +76,8 @@ internal sealed class MetricFamily
     }
 
     /// <summary>
-    /// Ends the observed series that the last collection did not measure. Only a collection measures them, and one runs at a time.
+    /// Starts a collection, and removes the observed series that the previous collection did not measure. Only a collection measures them,
+    /// and one runs at a time.
     /// </summary>
     public void BeginObservation()
     {

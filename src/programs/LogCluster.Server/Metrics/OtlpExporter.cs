@@ -25,10 +25,12 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
     /// <summary>Series of an instrument beyond the configured topics or groups. The library allocates all series in advance.</summary>
     private const long SpareSeries = 2_000;
 
-    /// <summary>A receiver that hangs must not delay the end of the process.</summary>
+    /// <summary>The timeout of the final export. A receiver that hangs must not delay the end of the process.</summary>
     private static readonly TimeSpan LastExportMax = TimeSpan.FromSeconds(1);
 
-    /// <summary>The coordinators of a stopped node may never respond, and must not prevent the last export.</summary>
+    /// <summary>
+    /// The timeout of the final gauge refresh. The coordinators of a stopped node may never respond, and must not prevent the last export.
+    /// </summary>
     private static readonly TimeSpan LastRefreshMax = TimeSpan.FromMilliseconds(100);
 
     private readonly string _endpoint;
@@ -100,7 +102,9 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         }
     }
 
-    /// <summary>The library's default buckets are for milliseconds, and our histograms have seconds.</summary>
+    /// <summary>
+    /// Configures how an instrument is aggregated. The library's default buckets are for milliseconds, and our histograms have seconds.
+    /// </summary>
     private static MetricStreamConfiguration ViewOf(Instrument instrument, int seriesMax) =>
         instrument is Histogram<double>
             ? new ExplicitBucketHistogramConfiguration { Boundaries = MetricFamily.BoundsOf(instrument) }
@@ -123,7 +127,7 @@ internal sealed partial class OtlpExporter : IAsyncDisposable
         await refresh().WaitAsync(LastRefreshMax).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Returns the reason of a failure, or null.</summary>
+    /// <summary>Exports the metrics once. Returns the failure reason, or null on success.</summary>
     private async Task<string?> SendAsync(Func<Task> refresh)
     {
         try

@@ -2,7 +2,7 @@ using System.Diagnostics.Metrics;
 
 namespace LogCluster.Server.Metrics;
 
-/// <summary>Process and garbage collector, with the names of Prometheus' own clients where they have one.</summary>
+/// <summary>Process and garbage collector metrics, named as in the Prometheus client libraries where possible.</summary>
 internal static class ProcessMetrics
 {
     public const string MeterName = "LogCluster.Process";

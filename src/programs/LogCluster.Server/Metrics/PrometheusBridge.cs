@@ -36,7 +36,9 @@ internal sealed class PrometheusBridge : IDisposable
         return family.Instrument.Name.Replace('.', '_') + unit + (family.Kind == MetricKind.Counter ? "_total" : "");
     }
 
-    /// <summary>The text goes to memory first, so that a client that does not read delays no other scrape.</summary>
+    /// <summary>
+    /// Returns all metrics in the Prometheus text format. The text is buffered, so that a stalled client delays no other scrape.
+    /// </summary>
     public async Task<ReadOnlyMemory<byte>> ScrapeAsync()
     {
         await _scraping.WaitAsync();
@@ -114,8 +116,8 @@ internal sealed class PrometheusBridge : IDisposable
         }
 
         /// <summary>
-        /// prometheus-net accepts only measurements, so the new ones of a bucket arrive as their mean. That gives the same counts and the
-        /// same sum.
+        /// Copies new histogram measurements to the registry. prometheus-net accepts only measurements, so the new ones of a bucket arrive
+        /// as their mean. That gives the same counts and the same sum.
         /// </summary>
         private void CopyBuckets(MetricBucket[] buckets, MetricBucket[] copied, Histogram.Child histogram)
         {

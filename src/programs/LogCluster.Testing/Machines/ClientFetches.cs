@@ -18,7 +18,7 @@ internal sealed class ClientFetches
     private string _clientId = "";
     private long _timestamp;
 
-    /// <summary>Ignores all frames but valid fetch requests.</summary>
+    /// <summary>Records the partitions of a valid fetch request, and ignores all other frames.</summary>
     public void Note(ReadOnlyMemory<byte> frame)
     {
         if (!BinaryPrimitives.TryReadInt16BigEndian(frame.Span, out var key) || key != (short)ApiKey.Fetch)
@@ -41,6 +41,7 @@ internal sealed class ClientFetches
         }
     }
 
+    /// <summary>Returns whether the client has fetched a partition since the given time.</summary>
     /// <param name="since">A timestamp of <see cref="Stopwatch"/>.</param>
     public bool HasFetched(string clientId, TopicPartition id, Uuid topicId, long since)
     {

@@ -3,11 +3,13 @@ using System.Globalization;
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// The node is written for the invariant culture, which its program always has. A test may have one with another minus sign, decimal
-/// separator or calendar. So all work of a test cluster leaves the culture of its host first.
+/// Switches test cluster work to the invariant culture, which the node requires. The test host's culture may have another minus sign,
+/// decimal separator or calendar.
 /// </summary>
 internal static class HostCulture
 {
-    /// <summary>Call it on the thread pool only. It holds for the current work item and for all that this starts.</summary>
+    /// <summary>
+    /// Sets the invariant culture for the current work item and all work that it starts. Call it only on the thread pool.
+    /// </summary>
     public static void Leave() => CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
 }

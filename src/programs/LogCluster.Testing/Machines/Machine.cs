@@ -6,7 +6,7 @@ using LogCluster.Node.Settings;
 
 namespace LogCluster.Testing.Machines;
 
-/// <summary>The parts of a node that outlast a kill: its ports, its disk and its cable. Thread-safe.</summary>
+/// <summary>The parts of a node that survive a kill: its ports, disk and network connectivity. Thread-safe.</summary>
 internal sealed class Machine(int id, WallClock clock, bool servesContainers) : IDisposable
 {
     private volatile bool _isCutOff;

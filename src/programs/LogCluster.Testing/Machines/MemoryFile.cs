@@ -10,7 +10,7 @@ internal sealed class MemoryFile(TimeProvider time) : IDiskFile
 {
     private const int PageBytes = 4096;
 
-    /// <summary>A missing page reads as zeros.</summary>
+    /// <summary>The file contents, in pages. A missing page reads as zeros.</summary>
     private readonly Dictionary<long, byte[]> _pages = [];
     private DiskFileInfo _info = new(0, time.WallClockMs());
 

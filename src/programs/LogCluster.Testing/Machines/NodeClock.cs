@@ -1,7 +1,7 @@
 namespace LogCluster.Testing.Machines;
 
 /// <summary>
-/// The time of one life of a node: the cluster's wall clock, and real timers that fire on the node's scheduler. Thread-safe.
+/// The time provider for one run of a node: the cluster's wall clock, and real timers that fire on the node's scheduler. Thread-safe.
 /// </summary>
 internal sealed class NodeClock(WallClock wall, NodeScheduler scheduler, OwnedHandles handles) : TimeProvider
 {

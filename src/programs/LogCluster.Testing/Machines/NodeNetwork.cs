@@ -5,7 +5,7 @@ using LogCluster.Networking;
 
 namespace LogCluster.Testing.Machines;
 
-/// <summary>The network of one life of a node: its connections close when it is killed or cut off. Thread-safe.</summary>
+/// <summary>The network for one run of a node, whose connections close when the node is killed or isolated. Thread-safe.</summary>
 internal sealed record NodeNetwork(Machine Self, IReadOnlyList<Machine> Machines, OwnedHandles Handles) : INetwork
 {
     private MemoryBudget? Budget { get; init; }

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace LogCluster.Testing.Machines;
 
-/// <summary>One life of a node, from its start until the disposal kills it. Thread-safe.</summary>
+/// <summary>One run of a node, from its start until disposal kills it. Thread-safe.</summary>
 internal sealed class NodeProcess : IAsyncDisposable
 {
     private readonly OwnedHandles _handles = new();
@@ -30,7 +30,9 @@ internal sealed class NodeProcess : IAsyncDisposable
 
     public NodeScheduler Scheduler { get; }
 
-    /// <summary>Completes when the node serves clients. Throws <see cref="InvalidOperationException"/> if it ends first.</summary>
+    /// <summary>
+    /// Starts the node, and waits until it serves clients. Throws <see cref="InvalidOperationException"/> if it ends first.
+    /// </summary>
     public async Task StartAsync(TimeSpan timeout, CancellationToken cancellation)
     {
         var started = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -50,7 +52,7 @@ internal sealed class NodeProcess : IAsyncDisposable
         throw new InvalidOperationException($"The node did not start. {cause?.Message ?? "It was killed."}", cause);
     }
 
-    /// <summary>Null if the node is not ready, or ends first.</summary>
+    /// <summary>Calls the node's schema registry. Returns null if the node is not ready, or stops before responding.</summary>
     public async Task<RegistryReply?> CallRegistryAsync(Caller caller, RegistryCall call)
     {
         if (_node.ReasonsNotReady.Count > 0)

@@ -20,7 +20,7 @@ internal sealed class NodeScheduler(Action<Exception> onCrash) : Synchronization
     public override void Post(SendOrPostCallback d, object? state) =>
         ThreadPool.UnsafeQueueUserWorkItem(Execute, (d, state), preferLocal: false);
 
-    /// <summary>Completes when no code of the node runs.</summary>
+    /// <summary>Pauses the node, and completes when none of its code is running.</summary>
     public Task PauseAsync()
     {
         lock (_sync)
@@ -46,7 +46,7 @@ internal sealed class NodeScheduler(Action<Exception> onCrash) : Synchronization
         }
     }
 
-    /// <summary>A pause without an end.</summary>
+    /// <summary>Stops running the node's callbacks permanently.</summary>
     public Task EndAsync()
     {
         lock (_sync)

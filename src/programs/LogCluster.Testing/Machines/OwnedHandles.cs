@@ -6,7 +6,7 @@ internal sealed class OwnedHandles : IDisposable
     private readonly HashSet<IDisposable> _open = [];
     private bool _isDisposed;
 
-    /// <summary>A handle that comes after the disposal is closed at once.</summary>
+    /// <summary>Takes ownership of a handle and returns it. After disposal, the handle is closed immediately.</summary>
     public T Add<T>(T handle)
         where T : IDisposable
     {

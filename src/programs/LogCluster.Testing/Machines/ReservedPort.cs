@@ -22,6 +22,7 @@ internal sealed class ReservedPort : IDisposable
 
     public bool IsListening => _listener is { IsOpen: true };
 
+    /// <summary>Returns a listener that receives this port's connections.</summary>
     /// <param name="adopt">Makes a new connection the property of the node, before the node accepts it.</param>
     public IFrameListener Listen(Func<IFrameChannel, IFrameChannel> adopt) => _listener = new Listener(Address, adopt);
 

@@ -15,10 +15,15 @@ public interface IConsoleAccess
     /// <summary>The provider through which users may log in; null for none.</summary>
     OpenIdClient? OpenId => null;
 
-    /// <summary>Called after a login. Throws <see cref="AdminException"/> if the cluster cannot be reached.</summary>
+    /// <summary>
+    /// Returns the cluster access for a user who has logged in. Throws <see cref="AdminException"/> if the cluster cannot be reached.
+    /// </summary>
     Task<ClusterAccess> OpenAsync(Caller caller, string password);
 
-    /// <summary>Called after a login at the provider. Throws <see cref="LoginException"/> if the cluster refuses the token.</summary>
+    /// <summary>
+    /// Returns the user name and cluster access after an OpenID Connect login. Throws <see cref="LoginException"/> if the cluster refuses
+    /// the token.
+    /// </summary>
     Task<(string User, ClusterAccess Access)> OpenAsync(OpenIdGrant grant, string host) => throw new NotSupportedException();
 
     /// <summary>Reports that a login at the provider has failed.</summary>
@@ -40,7 +45,7 @@ public enum LoginKind
     /// <summary>The part after the # in the address that <c>logctl console</c> prints.</summary>
     Token,
 
-    /// <summary>Only the provider of OpenID Connect asks for one.</summary>
+    /// <summary>The console asks for no secret; users log in at the OpenID Connect provider.</summary>
     OpenId,
 }
 

@@ -17,7 +17,7 @@ internal sealed class SecretCookie(string name, TimeSpan? ageMax = null)
 
     public void Delete(HttpContext context) => context.Response.Cookies.Delete(NameIn(context), OptionsFor(context.Request));
 
-    /// <summary>Browsers share cookies between the ports of a host.</summary>
+    /// <summary>Returns the cookie name with the port appended, because browsers share cookies between the ports of a host.</summary>
     private string NameIn(HttpContext context) => $"{name}{context.Request.Host.Port}";
 
     private CookieOptions OptionsFor(HttpRequest request) =>

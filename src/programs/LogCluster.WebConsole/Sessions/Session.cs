@@ -15,7 +15,7 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
     private static readonly TimeSpan CacheTimeMin = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan CacheTimeMax = TimeSpan.FromSeconds(15);
 
-    /// <summary>Connections then log in again, so a changed password ends the session.</summary>
+    /// <summary>The maximum age of a client. New connections authenticate again, so a password change terminates the session.</summary>
     private static readonly TimeSpan ClientAgeMax = TimeSpan.FromSeconds(20);
 
     private readonly Lock _lock = new();
@@ -32,7 +32,7 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
     public OpenIdGrant? Grant { get; init; }
 
     /// <summary>
-    /// Equal for the sessions of one person. Others may take the name that a user has at a provider, but not the subject.
+    /// Identifies the person behind the session. It uses the provider's subject, because other users could take the same name.
     /// </summary>
     public (bool IsOfProvider, string Id) Identity => (Grant is not null, Grant?.Subject ?? user);
 
@@ -161,7 +161,7 @@ internal sealed class Session(string user, ClusterAccess access) : IDisposable
         }
     }
 
-    /// <summary>Running calls finish.</summary>
+    /// <summary>Closes the session, and lets running calls finish.</summary>
     public void Dispose()
     {
         lock (_lock)

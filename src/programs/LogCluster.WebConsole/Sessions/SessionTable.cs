@@ -51,7 +51,7 @@ internal sealed class SessionTable : IDisposable
         return _sessions.GetOrAdd("", await OpenAsync(Caller.Anonymous(HttpCaller.PeerOf(context).Host), ""));
     }
 
-    /// <summary>Sets the cookie of a new session. Throws <see cref="RefusedException"/>.</summary>
+    /// <summary>Checks a password, creates a session and sets its cookie. Throws <see cref="RefusedException"/>.</summary>
     public async Task LogInAsync(HttpContext context, string user, string password)
     {
         if (Access.Kind is LoginKind.None or LoginKind.OpenId)

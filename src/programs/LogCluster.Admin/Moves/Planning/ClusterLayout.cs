@@ -30,7 +30,7 @@ public sealed record BrokerPlace(int Id, string Rack, bool IsInService);
 /// <param name="Bytes">The size of one replica; 0 if unknown.</param>
 public sealed record PartitionReplicas(TopicPartition Id, IReadOnlyList<int> Replicas, long Bytes)
 {
-    /// <summary>What a new replica fetches, if it leaves out what the bucket has; null if it fetches all.</summary>
+    /// <summary>The bytes that a new replica fetches if it skips tiered segments; null if it fetches everything.</summary>
     public long? UncopiedBytes { get; init; }
 
     /// <summary>False while no replica can serve the records that a new one would copy.</summary>

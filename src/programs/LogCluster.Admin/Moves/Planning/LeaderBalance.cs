@@ -12,6 +12,7 @@ internal sealed class LeaderBalance
     /// <summary>The partitions that the first broker leads and of which the second has a replica.</summary>
     private readonly SortedDictionary<(int Leader, int Other), HashSet<int>> _shared = [];
 
+    /// <summary>Prepares leader balancing for a placement.</summary>
     /// <param name="partitions">Those whose leader may change.</param>
     public LeaderBalance(Placement placement, IEnumerable<int> partitions)
     {

@@ -161,7 +161,7 @@ public static class MovePlanner
         return sorted.Skip(at - 1).Take(at == 0 ? 1 : 2);
     }
 
-    /// <summary>A partition without a leader cannot be copied.</summary>
+    /// <summary>Returns whether a replica may move between two brokers. A partition without a leader cannot be copied.</summary>
     private static bool MayMove(Placement placement, int partition, BrokerLoad from, BrokerLoad to) =>
         placement.Partition(partition).HasLeader && !to.Partitions.Contains(partition) && KeepsRacks(placement, partition, from, to);
 

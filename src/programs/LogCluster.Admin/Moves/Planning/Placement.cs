@@ -9,6 +9,7 @@ internal sealed class Placement
     private readonly int[][] _replicas;
     private readonly SortedDictionary<int, BrokerLoad> _loads = [];
 
+    /// <summary>Creates a mutable placement from the cluster layout.</summary>
     /// <param name="takesReplicas">The brokers that may get replicas.</param>
     public Placement(ClusterLayout layout, Func<BrokerPlace, bool> takesReplicas)
     {
@@ -38,7 +39,7 @@ internal sealed class Placement
     public int CountInRack(int partition, string rack, int without) =>
         _replicas[partition].Count(id => id != without && _loads.TryGetValue(id, out var load) && load.Broker.Rack == rack);
 
-    /// <summary>The new replica takes the place of the old one, also as the preferred leader.</summary>
+    /// <summary>Moves a replica to another broker, which also inherits any preferred leadership.</summary>
     public void Replace(int partition, int from, BrokerLoad to)
     {
         var replicas = _replicas[partition];

@@ -21,7 +21,10 @@ internal sealed record ClusterTarget(IReadOnlyList<PeerAddress> Addresses, strin
 
     private SaslLogin? Login { get; init; }
 
-    /// <summary>The file of a context counts only with its addresses, so that its password goes to no other cluster.</summary>
+    /// <summary>
+    /// Determines the target cluster from the command line. A context's client properties apply only with its own addresses, so its
+    /// password reaches no other cluster.
+    /// </summary>
     public static ClusterTarget Of(ParseResult parsed, CommonOptions common, bool mayPrompt = true)
     {
         var context = parsed.GetValue(common.Context);

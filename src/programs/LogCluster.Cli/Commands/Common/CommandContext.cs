@@ -14,7 +14,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
     private AdminClient? _admin;
     private ClusterGaps? _gaps;
 
-    /// <summary>Waits for the end of the command: "No topics." would be wrong before an error.</summary>
+    /// <summary>The message for an empty result. It is printed last, because "No topics." would be wrong before an error.</summary>
     private string? _emptiness;
 
     public CancellationToken Cancellation => cancellation;
@@ -96,7 +96,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
 
     public T? Get<T>(Option<T> option) => parsed.GetValue(option);
 
-    /// <summary>The default of the type for an optional argument that was not typed.</summary>
+    /// <summary>Returns an argument's value, or the type's default if an optional argument was omitted.</summary>
     public T Get<T>(Argument<T> argument) =>
         argument.Arity.MinimumNumberOfValues == 0 ? parsed.GetValue(argument)! : parsed.GetRequiredValue(argument);
 
@@ -133,7 +133,7 @@ internal sealed class CommandContext(ParseResult parsed, CommonOptions common, C
             : "";
     }
 
-    /// <summary>Follows an output that lacks something for want of a permission. Tells a user of RabbitMQ how to get it.</summary>
+    /// <summary>Explains to a user with only RabbitMQ permissions how to get the permission that the preceding output required.</summary>
     public async Task NoteOnlyPermissionsAsync()
     {
         if (!await new ManagementClient(Cluster).HasOnlyPermissionsAsync())

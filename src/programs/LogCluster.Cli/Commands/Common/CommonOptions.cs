@@ -68,7 +68,7 @@ internal sealed class CommonOptions
     public Option<bool> LocalTime { get; } =
         new("--local-time") { Description = "Print and parse times in the local time zone (TZ) instead of UTC.", Recursive = true };
 
-    /// <summary>Each command that changes something has it.</summary>
+    /// <summary>The <c>--dry-run</c> option of every command that changes something.</summary>
     public Option<bool> DryRun { get; } = new("--dry-run") { Description = "Preview the change without applying it." };
 
     public CommonOptions()

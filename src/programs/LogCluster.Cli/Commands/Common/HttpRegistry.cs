@@ -21,7 +21,9 @@ internal static class HttpRegistry
         Timeout = Timeout.InfiniteTimeSpan,
     };
 
-    /// <summary>The function throws <see cref="IOException"/> if the registry does not respond.</summary>
+    /// <summary>
+    /// Returns a function that calls the registry at a URL, and throws <see cref="IOException"/> if there is no response.
+    /// </summary>
     public static Func<RegistryCall, Task<RegistryReply>> Open(string url, TimeSpan timeout)
     {
         if (!Uri.TryCreate(url, UriKind.Absolute, out var address) || address.Scheme is not ("http" or "https"))

@@ -30,7 +30,7 @@ internal sealed class LoginOptions
         $"SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN. Default: {MechanismVariable}, then SCRAM-SHA-512."
     );
 
-    /// <summary>Read once, because a prompt or stdin cannot be repeated for the commands that another command runs.</summary>
+    /// <summary>The cached credentials, because nested commands cannot repeat a prompt or reread stdin.</summary>
     private SaslLogin? _login;
 
     public void AddTo(Command root)

@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 namespace LogCluster.Cli.Commands.Common;
 
 /// <summary>
-/// Gets a new password from a file, the keyboard or chance. It is never an argument, which other users of a machine can see.
+/// Reads a new password from a file or a prompt, or generates one. It is never an argument, which other users of a machine can see.
 /// </summary>
 internal sealed class NewPassword
 {
@@ -22,7 +22,7 @@ internal sealed class NewPassword
     /// <summary>Generates a password of 128 bits, in characters that no file format has to escape.</summary>
     public static string Generate() => RandomNumberGenerator.GetHexString(32, lowercase: true);
 
-    /// <summary>The end of the line is no part of the password.</summary>
+    /// <summary>Reads a password from a file, without the line ending.</summary>
     public static string ReadFile(string path) =>
         (path == "-" ? Console.In.ReadToEnd() : File.ReadAllText(path)).TrimEnd('\r', '\n') is { Length: > 0 } password
             ? password

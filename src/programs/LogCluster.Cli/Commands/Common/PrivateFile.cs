@@ -5,7 +5,9 @@ internal static class PrivateFile
 {
     public const UnixFileMode Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
-    /// <summary>Creates such a file. Throws <see cref="IOException"/> if it exists. The caller disposes the stream.</summary>
+    /// <summary>
+    /// Creates a file that only its owner may read. Throws <see cref="IOException"/> if it exists. The caller disposes the stream.
+    /// </summary>
     public static FileStream Create(string path)
     {
         var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };

@@ -6,7 +6,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Common;
 
-/// <summary>Lets the name of an AMQP queue stand for its group and its topic, where none has that name itself.</summary>
+/// <summary>Resolves an AMQP queue name to its group or topic, unless a group or topic has that name itself.</summary>
 internal sealed class QueueNames(AdminClient admin)
 {
     private readonly Dictionary<string, AmqpQueueStorage?> _found = new(StringComparer.Ordinal);
@@ -22,16 +22,18 @@ internal sealed class QueueNames(AdminClient admin)
         return [.. groups];
     }
 
-    /// <summary>For a command that creates a missing group: with another topic than the queue's, the name is that of a new group.</summary>
+    /// <summary>
+    /// Resolves a group name for a command that creates missing groups. With topics other than the queue's, the name means a new group.
+    /// </summary>
     public async Task<string> GroupForAsync(string name, IEnumerable<string> topics) =>
         await FindAsync(name) is { } queue && topics.All(topic => topic == queue.Topic) ? queue.Group : name;
 
     public async Task<string> TopicAsync(string name) =>
         await IsTopicAsync(name) ? name : (await new ManagementClient(admin.Cluster).FindStorageAsync(name))?.Topic ?? name;
 
-    /// <summary>For a topic that gets messages. It refuses a queue of another virtual host, which strangers may read.</summary>
+    /// <summary>Resolves a destination name to a topic. Rejects a queue in another virtual host, which other users might read.</summary>
     /// <param name="host">
-    /// That of the messages. Its queue comes before a topic. If it is empty, a topic comes before a queue of "/".
+    /// The messages' virtual host, whose queues take precedence over topics. If empty, topics take precedence over queues in "/".
     /// </param>
     public async Task<string> TargetInAsync(string host, string name)
     {
@@ -47,11 +49,11 @@ internal sealed class QueueNames(AdminClient admin)
         return own?.Topic ?? name;
     }
 
-    /// <summary>The same for the messages of a group or a topic, and for an option that may be missing.</summary>
+    /// <summary>Resolves an optional destination name in the virtual host of a source group or topic.</summary>
     public async Task<string?> OptionalTargetAsync(string source, string? name) =>
         name is null ? null : await TargetInAsync((await AllAsync()).Find(queue => queue.Group == source)?.Vhost ?? "", name);
 
-    /// <summary>For an option that may be missing.</summary>
+    /// <summary>Resolves an optional topic or queue name to a topic; null if no name is given.</summary>
     public async Task<string?> OptionalTopicAsync(string? name) => name is null ? null : await TopicAsync(name);
 
     public async Task<string[]> TopicsAsync(string[] names)

@@ -43,7 +43,7 @@ internal static class TopicSelection
             || (entry.Partitions is null && entry.Topic == partition.ToString())
         );
 
-    /// <summary>Fails the command when a topic or partition does not exist.</summary>
+    /// <summary>Expands a selection to its partitions. Fails the command when a topic or partition does not exist.</summary>
     public static async Task<SortedSet<TopicPartition>> ResolveAsync(
         AdminClient admin,
         IReadOnlyList<(string Topic, IReadOnlyList<int>? Partitions)> selected

@@ -8,10 +8,14 @@ namespace LogCluster.Cli.Commands.Common;
 /// <summary>Regular expressions that match a name as a whole.</summary>
 internal static class TypedPattern
 {
-    /// <summary>Letters that no name of a topic has. Kafka's scripts take a comma between several expressions.</summary>
+    /// <summary>
+    /// The characters that mark a regular expression, because no topic name contains them. Kafka's scripts take a comma between several
+    /// expressions.
+    /// </summary>
     private static readonly SearchValues<char> Marks = SearchValues.Create("*+?|()[]{}^$\\,");
 
-    /// <param name="typed">Begins the sentence about an expression that is none.</param>
+    /// <summary>Compiles a regular expression that must match a whole name.</summary>
+    /// <param name="typed">The start of the error message for an invalid expression.</param>
     public static Regex Parse(string text, string typed)
     {
         try

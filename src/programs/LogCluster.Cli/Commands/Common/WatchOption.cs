@@ -98,7 +98,10 @@ internal static class ExecuteOption
     public static Option<bool> Create() =>
         new("--execute") { Description = "Apply the change. Without this option, the command only shows a preview." };
 
-    /// <summary>Throws <see cref="LogctlException"/> if the user declines. Never prompts if a standard stream is redirected.</summary>
+    /// <summary>
+    /// Prompts the user to confirm a change. Throws <see cref="LogctlException"/> if the user declines. Never prompts if a standard stream
+    /// is redirected.
+    /// </summary>
     public static void ConfirmOnTerminal(string description)
     {
         if (Console.IsInputRedirected || Console.IsOutputRedirected || Console.IsErrorRedirected)

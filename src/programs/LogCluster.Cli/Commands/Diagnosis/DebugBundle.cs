@@ -13,7 +13,7 @@ internal sealed class DebugBundle
 {
     public const string MissingFile = "missing.txt";
 
-    /// <summary>All files lie in one directory, so that unpacking does not litter.</summary>
+    /// <summary>The archive's top-level directory, which keeps the extracted files together.</summary>
     private const string Directory = "logcluster-debug/";
 
     private readonly SortedDictionary<string, string> _files = new(StringComparer.Ordinal);

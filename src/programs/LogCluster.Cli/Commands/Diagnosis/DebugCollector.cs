@@ -80,7 +80,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         await collecting.WaitAsync(context.Cancellation);
     }
 
-    /// <summary>An incomplete output is better than none, so it is in both places.</summary>
+    /// <summary>Runs a command and adds its output to the bundle. Incomplete output is included, and also listed as missing.</summary>
     private async Task AddAsync(string file, string command)
     {
         using var output = new StringWriter();
@@ -112,7 +112,7 @@ internal sealed class DebugCollector(CommandContext context, DebugBundle bundle)
         }
     }
 
-    /// <summary>A controller without a broker serves no client, but describes its configuration on its own listener.</summary>
+    /// <summary>Collects the data of a controller-only node, which describes its configuration on the controller listener.</summary>
     private async Task AddControllerAsync(ControllerStatus controller)
     {
         var id = new NodeId(controller.Id);

@@ -52,7 +52,7 @@ internal static class DebugBundleCommand
         });
     }
 
-    /// <summary>Returns the number of things that are missing.</summary>
+    /// <summary>Collects the bundle into a stream, and returns the number of missing items.</summary>
     private static async Task<int> CollectAsync(CommandContext context, Stream target)
     {
         var bundle = new DebugBundle();
@@ -69,7 +69,9 @@ internal static class DebugBundleCommand
         return await CollectAsync(context, target);
     }
 
-    /// <summary>Returns the number of things that are missing. A command that fails or is interrupted leaves no file.</summary>
+    /// <summary>
+    /// Writes the bundle to a file, and returns the number of missing items. A command that fails or is interrupted leaves no file.
+    /// </summary>
     private static async Task<int> WriteAsync(CommandContext context, string path)
     {
         if (File.Exists(path))

@@ -6,7 +6,9 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Diagnosis;
 
-/// <summary><c>logctl migrate check</c>. The node's own binary judges the files, so its rules exist once.</summary>
+/// <summary>
+/// <c>logctl migrate check</c>: finds obstacles to a migration. The node binary checks the files, so its rules are not duplicated.
+/// </summary>
 internal static class MigrateCommand
 {
     public static LogctlCommand Create(CommonOptions common)

@@ -30,6 +30,7 @@ internal sealed class NodePages(DebugBundle bundle, ClusterTarget cluster, Cance
         ("groups.json", "groups"),
     ];
 
+    /// <summary>Downloads one node's log and metrics pages into the bundle.</summary>
     /// <param name="host">Reaches the machine of the node from here.</param>
     public async Task AddAsync(NodeId node, string host, BrokerConnection connection)
     {

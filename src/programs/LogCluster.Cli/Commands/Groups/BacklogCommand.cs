@@ -7,7 +7,7 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary><c>logctl backlog fan-out</c>: begins a fan-out or continues with it, follows it, and hands the group back.</summary>
+/// <summary><c>logctl backlog fan-out</c>: starts or continues a fan-out, shows its progress, and then resumes the group.</summary>
 internal static class BacklogCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);

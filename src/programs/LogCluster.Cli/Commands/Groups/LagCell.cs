@@ -5,7 +5,9 @@ namespace LogCluster.Cli.Commands.Groups;
 /// <summary>Shows how far a group is behind, in the colour of its urgency.</summary>
 internal static class LagCell
 {
-    /// <summary>A minute is more than a healthy consumer needs, and an hour is an incident.</summary>
+    /// <summary>
+    /// The lag at which a group is highlighted as late. A minute is more than a healthy consumer needs, and an hour is an incident.
+    /// </summary>
     private const double LateSeconds = 60;
     private const double VeryLateSeconds = 3600;
 

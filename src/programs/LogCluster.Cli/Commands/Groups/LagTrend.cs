@@ -3,16 +3,14 @@ using LogCluster.Cli.Output;
 
 namespace LogCluster.Cli.Commands.Groups;
 
-/// <summary>
-/// Compares the lag of groups with the last look at it: how fast they read, and whether they catch up. Used by one watch.
-/// </summary>
+/// <summary>Compares consecutive lag samples to show how fast groups read and whether they catch up. Used by one watch.</summary>
 internal sealed class LagTrend
 {
     public static readonly string[] Columns = ["readPerSecond|read/s", "writtenPerSecond|written/s", "trend"];
 
     private readonly SortedDictionary<string, (long Position, long End, long Time)> _before = new(StringComparer.Ordinal);
 
-    /// <summary>One value for each column, null at the first look.</summary>
+    /// <summary>Records a sample, and returns the values of the trend columns, which are null for the first sample.</summary>
     /// <param name="key">Names the group or partition.</param>
     /// <param name="lag">The number of unread records before <paramref name="end"/>; null if unknown.</param>
     public object?[] Update(string key, long? lag, long? end)

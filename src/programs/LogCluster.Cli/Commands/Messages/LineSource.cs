@@ -20,7 +20,7 @@ internal sealed class LineSource(Stream stream, Func<Task> idle)
     private int _scanned;
     private bool _isAtEnd;
 
-    /// <summary>Returns a new array, or null at the end.</summary>
+    /// <summary>Reads the next line into a new array; null at the end of the stream.</summary>
     public async ValueTask<byte[]?> ReadAsync(CancellationToken cancellation)
     {
         while (true)

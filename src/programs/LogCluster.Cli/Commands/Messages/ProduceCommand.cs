@@ -12,7 +12,7 @@ namespace LogCluster.Cli.Commands.Messages;
 /// <summary><c>logctl produce</c>: writes each line of stdin or files as a record, and ends when all are acknowledged.</summary>
 internal static class ProduceCommand
 {
-    /// <summary>A receipt is one line; --report has all partitions.</summary>
+    /// <summary>The maximum number of partitions in the one-line receipt; --report lists them all.</summary>
     private const int ReceiptPartitionsMax = 3;
 
     public static LogctlCommand Create(CommonOptions common)

@@ -58,7 +58,10 @@ internal sealed record RecordLayout(
         };
     }
 
-    /// <summary>The options win over the line. Throws <see cref="FormatException"/> with the end of a sentence about the line.</summary>
+    /// <summary>
+    /// Parses an input line into a record; command-line options take precedence. Throws <see cref="FormatException"/> with a clause that
+    /// describes the error.
+    /// </summary>
     public InputRecord Read(byte[] line)
     {
         if (Json is { } bytes)

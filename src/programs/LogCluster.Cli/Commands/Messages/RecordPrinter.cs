@@ -26,6 +26,7 @@ internal sealed class RecordPrinter : IDisposable
     private bool _any;
     private bool _hasNotedFault;
 
+    /// <summary>Creates a printer for a format or a template.</summary>
     /// <param name="template">Replaces the format, if there is one.</param>
     public RecordPrinter(RecordFormat format, RecordTemplate? template, TextWriter output, bool withKeys, BytesInJson bytes)
     {
@@ -43,7 +44,7 @@ internal sealed class RecordPrinter : IDisposable
     /// <summary>Keeps a table narrow by printing long keys, values and headers below their row.</summary>
     public bool FoldsLongCells { get; init; }
 
-    /// <summary>Null prints the bytes of records that have a schema.</summary>
+    /// <summary>The decoder for records with a schema; null to print their raw bytes.</summary>
     public RecordSchemas? Schemas { get; init; }
 
     public async ValueTask PrintAsync(ConsumedRecord record)

@@ -21,7 +21,7 @@ internal sealed class RecordTemplate
 
     private RecordTemplate() { }
 
-    /// <summary>A text without a percent sign is the name of a format instead.</summary>
+    /// <summary>Returns whether the text is a template. Text without a percent sign names a format instead.</summary>
     public static bool IsTemplate(string? text) => text?.Contains('%', StringComparison.Ordinal) == true;
 
     public static RecordTemplate Parse(string text)

@@ -102,7 +102,7 @@ internal sealed class SearchCommand
         return context.Cancellation.IsCancellationRequested ? ExitCode.Failed : ExitCode.Done;
     }
 
-    /// <summary>The partition of such a key depends on the id of its schema.</summary>
+    /// <summary>Returns whether the topic's keys may be encoded with a schema, whose id then affects their partition.</summary>
     private static async Task<bool> MayEncodeKeysAsync(CommandContext context, string topic)
     {
         try

@@ -32,7 +32,7 @@ internal sealed class MoveOptions
             command.Options.Add(option);
     }
 
-    /// <summary>Fails if an option has a wrong value. Call it before the first request.</summary>
+    /// <summary>Reads the reassignment options. Fails if an option has a wrong value. Call it before the first request.</summary>
     public MoveSettings Read(CommandContext context)
     {
         var rate = context.Get(Throttle) is { } text

@@ -52,7 +52,9 @@ internal static class ClusterDrainCommand
             ? throw new LogctlException(fault)
             : MovePlanner.Drain(layout, leaving).RequireTargetsInService(layout);
 
-    /// <summary>The nodes stay voters until they have stopped, so the others must have a majority of all.</summary>
+    /// <summary>
+    /// Checks that the remaining controllers form a majority of all voters, because leaving nodes remain voters until they stop.
+    /// </summary>
     private static async Task CheckControllersAsync(AdminClient admin, IReadOnlySet<int> leaving)
     {
         var voters = (await admin.Cluster.TryDescribeQuorumAsync())?.Partition.CurrentVoters ?? [];

@@ -83,7 +83,7 @@ internal static class ClusterFinalizeCommand
         ];
     }
 
-    /// <summary>A feature at level 0 is not among the finalized ones.</summary>
+    /// <summary>Returns a feature's finalized level; 0 if the node does not list it.</summary>
     private static short LevelOf(ApiVersionsResponse node, string feature) =>
         node.FinalizedFeatures.Find(finalized => finalized.Name == feature)?.MaxVersionLevel ?? 0;
 

@@ -15,7 +15,7 @@ internal static class ClusterForgetCommand
     /// <summary>After this silence a node counts as stopped: a running one fetches the metadata log twice a second.</summary>
     private const long SilenceMsMin = 3_000;
 
-    /// <summary>A controller that outlives its broker for this long is not just stopping.</summary>
+    /// <summary>How long a controller must outlive its broker to count as still running rather than shutting down.</summary>
     private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(8);
 
     public static LogctlCommand Create(CommonOptions common)

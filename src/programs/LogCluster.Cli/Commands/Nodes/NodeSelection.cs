@@ -49,7 +49,10 @@ internal sealed class NodeSelection
         return selected;
     }
 
-    /// <summary>A network that is not ready yet may refuse connections, too, so this waits for a broker until the timeout.</summary>
+    /// <summary>
+    /// Returns whether the cluster is running. A network that is not ready yet may refuse connections, too, so this waits for a broker
+    /// until the timeout.
+    /// </summary>
     private static async Task<bool> IsRunningAsync(AdminClient admin)
     {
         var delay = new RetryDelay(TimeProvider.System, admin.Cluster.Timeout);

@@ -7,7 +7,9 @@ using RabbitMQ.Client.Exceptions;
 
 namespace LogCluster.Cli.Commands.Queues;
 
-/// <summary><c>logctl migrate rabbitmq</c>. It treats both ends alike, so the rollback only swaps them.</summary>
+/// <summary>
+/// <c>logctl migrate rabbitmq</c>: migrates definitions and messages between two brokers. For a rollback, swap the source and the target.
+/// </summary>
 internal static class MigrateRabbitCommand
 {
     public static LogctlCommand Create(CommonOptions common)

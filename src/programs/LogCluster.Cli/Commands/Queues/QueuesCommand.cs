@@ -13,7 +13,7 @@ namespace LogCluster.Cli.Commands.Queues;
 /// <summary><c>logctl queues</c>: shows the queues of AMQP and the share groups as one kind, and their consumers.</summary>
 internal static class QueuesCommand
 {
-    /// <summary>The rates of a share group come from two samples that lie so far apart.</summary>
+    /// <summary>The interval between the two samples that measure a share group's throughput.</summary>
     private static readonly TimeSpan SampleInterval = TimeSpan.FromSeconds(1);
 
     private static readonly string[] Columns =

@@ -205,7 +205,7 @@ internal sealed class AclArguments
         return name is [_, .., '*'] ? (new(type, name[..^1]), PatternType.Prefixed) : (new(type, name), PatternType.Literal);
     }
 
-    /// <summary>The first two values, unknown and any, are in no ACL.</summary>
+    /// <summary>Returns the enum values that an ACL can contain: all except the first two, Unknown and Any.</summary>
     private static T[] ValuesOf<T>()
         where T : struct, Enum => Enum.GetValues<T>()[2..];
 

@@ -12,7 +12,7 @@ internal sealed class SecureCluster(string root, IReadOnlyList<string> hosts, in
 {
     public const string DebianConfiguration = "/etc/logcluster";
 
-    /// <summary>From the port for clients to that for metrics: the usual 9464 beside 9092.</summary>
+    /// <summary>The distance from the client port to the metrics port, as from 9092 to 9464.</summary>
     public const int MetricsPortOffset = 372;
 
     private const string DebianData = "/var/lib/logcluster";

@@ -10,15 +10,15 @@ using LogCluster.Core.Security;
 namespace LogCluster.Cli.Commands.Security;
 
 /// <summary>
-/// <c>logctl tenants</c>. The tenant shop is a user who owns all names that begin with "shop."; the cluster keeps only its password, ACLs
-/// and quotas.
+/// <c>logctl tenants</c>: manages tenants. For example, the tenant <c>shop</c> is a user who owns all names that begin with "shop.". The
+/// cluster stores only its password, ACLs and quotas.
 /// </summary>
 internal static class TenantsCommand
 {
     private static readonly ResourceType[] Owned = [ResourceType.Topic, ResourceType.Group, ResourceType.TransactionalId];
 
     /// <summary>
-    /// A node of 1 GiB can hold all these for a few tenants: a producer takes 270 bytes, and a transactional id about 600.
+    /// The default limits of a tenant. A 1 GiB node fits a few such tenants, at 270 bytes per producer and about 600 per transactional id.
     /// </summary>
     private static readonly (string Key, double? Rate)[] DefaultLimits =
     [
@@ -138,7 +138,7 @@ internal static class TenantsCommand
         }
     }
 
-    /// <summary>Its prefix is that of the virtual host of its name. A cluster without AMQP gets no such setting.</summary>
+    /// <summary>Adds a virtual host with the tenant's name, and thus its prefix. Does nothing on a cluster without AMQP.</summary>
     private static async Task AddVirtualHostAsync(AdminClient admin, string tenant)
     {
         const string HostsKey = "amqp.virtual.hosts";
@@ -167,7 +167,7 @@ internal static class TenantsCommand
         }
     }
 
-    /// <summary>An ACL for all names is no accident, so it does not count.</summary>
+    /// <summary>Rejects a tenant whose prefix overlaps existing ACLs or topics. Wildcard ACLs are deliberate, and do not count.</summary>
     private static async Task RefuseOverlapAsync(AdminClient admin, string tenant)
     {
         var prefix = Tenants.PrefixOf(tenant);

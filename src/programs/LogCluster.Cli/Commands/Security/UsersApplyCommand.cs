@@ -139,7 +139,7 @@ internal sealed record WantedUser(string Name, string? Password, IReadOnlyList<A
             select new Acl(resource.Type, resource.Name, pattern, $"{Principal.User(user)}", host, operation, permission);
     }
 
-    /// <summary>Rejects other fields: a misspelt "deny" would allow.</summary>
+    /// <summary>Returns a lookup for an object's fields. Rejects unknown fields, because a misspelled "deny" would allow access.</summary>
     private static Func<string, JsonElement?> FieldsOf(JsonElement item, string kind, params string[] known)
     {
         if (item.EnumerateObject().Select(field => field.Name).Except(known, StringComparer.Ordinal).FirstOrDefault() is { } unknown)

@@ -114,7 +114,7 @@ internal static class TopicsAnalyzeCommand
         }
     }
 
-    /// <summary>How many times the mean the busiest partition gets.</summary>
+    /// <summary>Returns the ratio of the busiest partition's record count to the mean; null without records.</summary>
     private static double? SkewOf(List<long> counts) => counts.Sum() == 0 ? null : Math.Round(counts.Max() / counts.Average(), 1);
 
     private static async Task ShowSharesAsync(CommandContext context, IEnumerable<Dictionary<TopicPartition, long>> topics, bool byKey)

@@ -73,7 +73,9 @@ internal static class TopicsApplyCommand
         return topic.Replicas is null || topic.Replicas == count ? count : await admin.Reassignments.ReplicationFactorOfAsync(found);
     }
 
-    /// <summary>Returns what changed. Throws before any change if the topic cannot become as it is wanted.</summary>
+    /// <summary>
+    /// Updates an existing topic, and returns the changes. Throws before changing anything if the desired state is unreachable.
+    /// </summary>
     private static async Task<List<string>> ChangeAsync(AdminClient admin, WantedTopic topic, TopicInfo found, bool isDryRun)
     {
         var replicas = await CountReplicasAsync(admin, topic, found);
@@ -120,7 +122,7 @@ internal static class TopicsApplyCommand
 /// <summary>A topic as a file describes it. Null stands for the default of the cluster.</summary>
 internal sealed record WantedTopic(string Name, int? Partitions, short? Replicas, SortedDictionary<string, string> Config)
 {
-    /// <summary>The entry has the settings of a group instead.</summary>
+    /// <summary>Whether the entry configures a group instead of a topic.</summary>
     public bool IsGroup { get; private init; }
 
     /// <summary>Reads the topics from a file. Throws <see cref="LogctlException"/> with one plain sentence.</summary>

@@ -61,7 +61,10 @@ internal static class TopicsTrimCommand
         });
     }
 
-    /// <summary>The broker deletes segments in its next round of retention, and their files a while later.</summary>
+    /// <summary>
+    /// Estimates the time until trimmed records free their disk space. The broker deletes segments in its next round of retention, and
+    /// their files a while later.
+    /// </summary>
     private static async Task<double> DelaySecondsAsync(AdminClient admin, TopicPartition partition)
     {
         var leader = (await admin.Cluster.DescribeCachedAsync([partition.Topic]))

@@ -181,7 +181,7 @@ internal sealed class TransactionPartitions(string description)
 
     public bool IsGiven(CommandContext context) => context.IsGiven(Topic);
 
-    /// <summary>All partitions of the cluster if no topic was typed.</summary>
+    /// <summary>Returns the selected partitions, or all partitions of the cluster if no topic was given.</summary>
     public async Task<SortedSet<TopicPartition>> ResolveAsync(CommandContext context)
     {
         var topics = context.Get(Topic) ?? [];

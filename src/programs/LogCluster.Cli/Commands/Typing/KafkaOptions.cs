@@ -10,7 +10,9 @@ namespace LogCluster.Cli.Commands.Typing;
 /// </summary>
 internal static class KafkaOptions
 {
-    /// <summary>A target in angle brackets is an argument. A target with a second word has its value there.</summary>
+    /// <summary>
+    /// Maps other tools' option names to logctl's. A target in angle brackets is an argument; a target's second word is its value.
+    /// </summary>
     private static readonly (string Theirs, string Ours)[] Names =
     [
         ("--bootstrap-server", "--bootstrap"),
@@ -59,7 +61,9 @@ internal static class KafkaOptions
         ("--client-metrics", "<resource>client-metrics/"),
     ];
 
-    /// <summary>Options that ask for what logctl does anyway, in commands that have the second option.</summary>
+    /// <summary>
+    /// The options to ignore because they request logctl's default behavior. Each applies to commands that have the option <c>In</c>.
+    /// </summary>
     private static readonly (string Theirs, string In, bool HasValue)[] Needless =
     [
         ("--execute", "--dry-run", false),
@@ -75,7 +79,7 @@ internal static class KafkaOptions
         ("--exclude-internal-topics", "--time", false),
     ];
 
-    /// <summary>Actions of Kafka's scripts that another command has here.</summary>
+    /// <summary>Maps the action options of Kafka scripts to logctl commands.</summary>
     private static readonly (string Command, string Theirs, string[] Ours)[] Actions =
     [
         ("groups", "--reset-offsets", ["offsets", "reset"]),

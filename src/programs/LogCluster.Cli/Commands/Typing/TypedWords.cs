@@ -64,7 +64,10 @@ internal static class TypedWords
         return [.. path, .. arguments, .. rest, .. afterOptions];
     }
 
-    /// <summary>Help works whatever options are typed, but not for a command that does not exist.</summary>
+    /// <summary>
+    /// Returns the arguments that show the help for the typed command. Help works whatever options are typed, but not for a command that
+    /// does not exist.
+    /// </summary>
     private static List<string> HelpFor(Command root, IReadOnlyList<string> typed)
     {
         var path = new List<string>();
@@ -234,7 +237,7 @@ internal static class TypedWords
         return new($"{PathOf(command)} has no option {name}.{suggestion}{TryHelp(command)}");
     }
 
-    /// <summary>The lines below an error.</summary>
+    /// <summary>Returns the usage hint that follows an error message.</summary>
     public static string TryHelp(Command command) =>
         $"{(command is LogctlCommand { Hint: { } hint } ? $"\n{hint}" : "")}\nTry: {PathOf(command)} --help";
 }
