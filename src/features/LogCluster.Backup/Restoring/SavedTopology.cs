@@ -52,15 +52,19 @@ internal sealed class SavedTopology
         var options = ((AmqpQueue)this[queue.Id]).Options;
         if (options.DeadLetterExchange is "")
             return options.OwnDeadLetterQueue is null ? [.. Named<AmqpQueue>(queue.VirtualHost, options.DeadLetterKey)] : [];
-        return Reach(Named<AmqpExchange>(queue.VirtualHost, options.DeadLetterExchange), next =>
+        return RouteFrom(queue.VirtualHost, options.DeadLetterExchange, options.DeadLetterKey);
+    }
+
+    /// <summary>Returns the exchanges and queues that receive the messages which an exchange cannot route.</summary>
+    public List<Destination> AlternateRouteOf(AmqpExchange exchange) => RouteFrom(exchange.VirtualHost, exchange.Alternate, key: null);
+
+    private List<Destination> RouteFrom(string virtualHost, string? exchange, string? key) =>
+        Reach(Named<AmqpExchange>(virtualHost, exchange), next =>
             BindingsFrom[next.Id]
-                .Where(binding =>
-                    next is not AmqpExchange { Record.Type: "direct" } || (options.DeadLetterKey ?? binding.Key) == binding.Key
-                )
+                .Where(binding => next is not AmqpExchange { Record.Type: "direct" } || (key ?? binding.Key) == binding.Key)
                 .Select(binding => this[binding.Target])
                 .Concat(Named<AmqpExchange>(next.VirtualHost, (next as AmqpExchange)?.Alternate))
         );
-    }
 
     private static List<Destination> Reach(IEnumerable<Destination> first, Func<Destination, IEnumerable<Destination>> neighborsOf)
     {

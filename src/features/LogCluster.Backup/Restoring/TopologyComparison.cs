@@ -25,6 +25,9 @@ internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, 
             select $"The exchange {Saved[binding.Source].Name} lacks a binding with the routing key '{binding.Key}' "
                 + $"to the {Saved[binding.Target]}.",
             .. from policy in Contents.Policies where !Has(policy) select $"The policy {policy.Name} in {policy.VirtualHost} is missing.",
+            .. from policy in Contents.Policies
+            where Find(policy) is { } current && !current.Record.Definition.Span.SequenceEqual(policy.Definition.Span)
+            select $"The policy {policy.Name} in {policy.VirtualHost} has changed, and its limits may discard restored messages.",
             .. from queue in Contents.DeadLetterQueues
             where !plan.HasFailed(queue.Id) && FindByName(queue) is null
             select $"The dead-letter {queue} is missing, so its dead letters are discarded. Restore it with logctl restore queue.",
@@ -43,8 +46,10 @@ internal sealed class TopologyComparison(RestorePlan plan, MetadataImage image, 
     /// <summary>Returns whether all saved bindings on the routes to a queue lead to the current queue of that name.</summary>
     public bool HasRoutesTo(QueueRecord queue) => Saved.UpstreamOf(queue).SelectMany(target => Saved.BindingsTo[target.Id]).All(Has);
 
-    public bool Has(PolicyRecord policy) =>
-        topology?.Policies.Exists(known => known.Identity == (policy.VirtualHost, policy.Name, policy.IsOperator)) == true;
+    public bool Has(PolicyRecord policy) => Find(policy) is not null;
+
+    private AmqpPolicy? Find(PolicyRecord saved) =>
+        topology?.Policies.Find(known => known.Identity == (saved.VirtualHost, saved.Name, saved.IsOperator));
 
     /// <summary>Returns a saved binding with current ids; null if an end is missing, or another queue has the target's name.</summary>
     public BindingRecord? Translate(BindingRecord saved) =>
