@@ -1,9 +1,6 @@
 namespace LogCluster.Core;
 
-/// <summary>
-/// The two clocks of a machine. They have different names everywhere, because both are a number of milliseconds, and only one of them can
-/// measure a duration.
-/// </summary>
+/// <summary>Reads the wall clock and the monotonic clock in milliseconds. Only the monotonic clock can measure durations.</summary>
 public static class Clocks
 {
     /// <summary>

@@ -14,7 +14,8 @@ using Microsoft.Extensions.Logging;
 namespace LogCluster.Broker;
 
 /// <summary>
-/// The startup stage that opens and locks a node's log directories. Call <see cref="Format"/> next. It is closed or disposed once.
+/// The startup stage that opens and locks a node's log directories. Call <see cref="Format"/> next. At shutdown, call <see cref="Close"/>
+/// or <see cref="Dispose"/> once.
 /// </summary>
 internal sealed partial class NodeStorage : ILogDirectoryObserver, IDisposable
 {

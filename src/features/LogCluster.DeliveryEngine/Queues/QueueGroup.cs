@@ -124,8 +124,7 @@ public sealed record QueueServices(
     public NodeConfig Config => Live.Current;
 
     /// <summary>
-    /// Stretches the pauses of work that all queues repeat, in a cluster with thousands of topics. Otherwise their retries would starve
-    /// the coordinator that they wait for.
+    /// The backoff multiplier for queue retries. It grows with the topic count, so that retries do not overload the coordinator.
     /// </summary>
     public int PauseFactor => Math.Clamp(Image.Topics.Count / 500, 1, 15);
 }

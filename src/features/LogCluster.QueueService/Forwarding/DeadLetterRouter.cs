@@ -131,7 +131,7 @@ internal sealed class DeadLetterRouter(AmqpQueue queue, int partition, IQueueSto
         Letter Inherit(long offset) => _letters.GetValueOrDefault(offset) ?? (_letters[offset] = new(window.Find(offset)!.Reason, 0));
     }
 
-    /// <summary>Routes some letters and runs pending outbox steps. Returns the monotonic time at which more work is due.</summary>
+    /// <summary>Routes a batch of dead letters and runs pending outbox steps. Returns the monotonic time when more work is due.</summary>
     public long RunTurn()
     {
         TakeLetters();

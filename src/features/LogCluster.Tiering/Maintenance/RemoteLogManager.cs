@@ -360,7 +360,9 @@ public sealed class RemoteLogManager(
         }
     }
 
-    /// <summary>Deletes the deletable segments of a log.</summary>
+    /// <summary>
+    /// Deletes the remote segments that the last maintenance pass selected. Stops if leadership or the tiering setting changes.
+    /// </summary>
     private async Task DeleteAsync(TierMaintenance log)
     {
         var (replica, epoch, deletable, wasTiered) = (log.Remote.Replica, log.Epoch, log.Deletable, log.Remote.Replica.Log.Config.IsTiered);

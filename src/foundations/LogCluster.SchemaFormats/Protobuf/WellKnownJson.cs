@@ -41,7 +41,7 @@ internal static class WellKnownJson
         }
     }
 
-    /// <summary>Returns the fields for which a canonical value stands; null if the value has no such form.</summary>
+    /// <summary>Converts a well-known type's canonical JSON to its message fields; null if the value is not in canonical form.</summary>
     public static Dictionary<string, JsonElement>? Expand(ProtoMessage type, JsonElement value) =>
         (type.WellKnownName, value.AsText()) switch
         {

@@ -92,7 +92,7 @@ public sealed class SnapshotStore
     /// <summary>Opens a snapshot to read its batches. Throws <see cref="IOException"/> when the snapshot was deleted meanwhile.</summary>
     public SnapshotReader OpenReader(SnapshotInfo snapshot) => new(_disk, PathOf(snapshot.Id), snapshot.Id, _format);
 
-    /// <summary>Begins a snapshot, which joins <see cref="All"/> once it is complete. Its state must be committed.</summary>
+    /// <summary>Begins a snapshot, which joins <see cref="All"/> once complete. The snapshot must cover only committed records.</summary>
     public SnapshotWriter Create(OffsetAndEpoch id, long lastLogTimestampMs, VoterSet? voters, Action? onComplete = null) =>
         new(CreatePart(id), lastLogTimestampMs, voters, _format, (part, info) =>
         {

@@ -175,7 +175,8 @@ public static class DeviceFault
     internal const int StaleCode = 116;
 
     /// <summary>
-    /// EIO, ENXIO, ENODEV, EROFS (a file system remounts itself read-only after errors), ESTALE and EUCLEAN, with their numbers on Linux.
+    /// The Linux error numbers that indicate device failure: EIO, ENXIO, ENODEV, EROFS (remounted read-only after errors), ESTALE and
+    /// EUCLEAN.
     /// </summary>
     private static readonly int[] Codes = [5, 6, 19, 30, StaleCode, 117];
 

@@ -29,7 +29,7 @@ public sealed record ClusterAccess(
     /// <summary>Limits how fast the client reads records; null for no limit.</summary>
     public ReadThrottle? Throttle { get; init; }
 
-    /// <summary>Reaches another schema registry; null for the cluster's own.</summary>
+    /// <summary>Sends a request to an external schema registry; null to use the cluster's registry.</summary>
     public Func<RegistryCall, Task<RegistryReply>>? Registry { get; init; }
 
     /// <summary>

@@ -243,8 +243,8 @@ internal sealed class MigrationPlan
     }
 
     /// <summary>
-    /// Reports how the users of the source and the target differ. An import replaces passwords, and revokes nothing. Only the operator
-    /// knows whether an earlier run has copied what the source lacks now, or whether it is the target's own.
+    /// Reports passwords that the migration replaces, and users and permissions that only the target has. Those entries are retained: only
+    /// the operator knows whether they are obsolete.
     /// </summary>
     private async Task CompareUsersAsync(JsonNode export, MigrationEndpoint target, bool hasAllHosts, CancellationToken cancellation)
     {

@@ -153,7 +153,7 @@ public static class MovePlanner
                 .Order(),
         ];
 
-    /// <summary>The one or two replicas whose size comes nearest.</summary>
+    /// <summary>Returns the replicas on either side of the target size, at most two, as swap candidates.</summary>
     private static IEnumerable<(long Bytes, int Partition)> NearestTo(List<(long Bytes, int Partition)> sorted, long bytes)
     {
         var at = sorted.BinarySearch((bytes, 0));

@@ -171,7 +171,7 @@ internal static class TransactionsFindHangingCommand
     }
 }
 
-/// <summary><c>--topic</c> and <c>--partition</c>, as in kafka-transactions.</summary>
+/// <summary>Selects partitions for a transaction command from <c>--topic</c> and <c>--partition</c>, as in kafka-transactions.</summary>
 internal sealed class TransactionPartitions(string description)
 {
     public Option<string[]> Topic { get; } = Parameter.Repeatable("--topic", "NAME[:N,...]", description, "-t");
